@@ -13,6 +13,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from hexhub.backup import access as backup_access
 from hexhub.backup.schedule import Schedule
 from hexhub.backup.write import Source
 from hexhub.derived.audit_pages import AuditPages
@@ -361,7 +362,12 @@ class Hub:
             root=self.keys.root,
             fingerprint=self.keys.fingerprint,
             now=self.now,
+            access=self._describe_access,
         )
+
+    def _describe_access(self) -> dict[str, str]:
+        sso = self.auth.sso.settings
+        return backup_access.describe(self.access_settings, sso.required_group if sso else None)
 
     def secret_hash(self, secret: str) -> str:
         """Return the keyed hash under which an API key or link token is stored."""

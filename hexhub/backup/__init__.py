@@ -62,6 +62,8 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     """Raised by each takeover, after which `applied` may be lower than in earlier backups."""
     empty: bool | None = None
     """Whether the hub had no releases. Releases before 0.4.0 did not record this."""
+    access: dict[str, str] | None = None
+    """The node's access settings by name. Releases before 0.4.0 did not record them."""
 
 
 class FileSum(msgspec.Struct, frozen=True):

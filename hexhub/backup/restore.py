@@ -109,7 +109,8 @@ def check_empty(data_dir: Path) -> None:
     """Raise InvalidBackup if the data directory already has tables."""
     if _has_tables(data_dir):
         raise InvalidBackup(
-            f"{data_dir} already holds a hub: restore into an empty DATA_DIR, or move it away first"
+            f"{data_dir} already holds a hub: restore into an empty DATA_DIR, or add --replace "
+            "to move its data aside"
         )
 
 

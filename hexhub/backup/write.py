@@ -55,6 +55,8 @@ class Source:
     root: bytes
     fingerprint: str
     now: Callable[[], datetime]
+    access: Callable[[], dict[str, str]]
+    """Returns the current access settings, which a reload can change."""
 
     def require_member(self) -> None:
         """Raise StateConflict unless this node's tables are the cluster's."""
@@ -175,6 +177,7 @@ def build_header(
         keys=keys,
         epoch=ledger.backup_epoch(view, status.cluster),
         empty=next(view.scan(Release), None) is None,
+        access=source.access(),
     )
 
 

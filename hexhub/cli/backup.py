@@ -16,16 +16,14 @@ from hexhub.backup import (
     Progress,
     catalog,
     read,
-    restore as backup_restore,
     secret as backup_secret,
 )
 from hexhub.cli import deleting, input_files, progress, transfers
 from hexhub.cli.backup_locations import CORRUPT, LocationType, Selection, execute, list_entries
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.restore import Restore, warn_about_access
 from hexhub.formats.s3_url import S3Url
-from hexhub.local.ownership import restore_ownership
-from hexhub.storage.backends import adapt
 
 PARTIAL = 10
 RUN_TIMEOUT_S = 7 * 86400.0
@@ -311,6 +309,11 @@ def verify(
 @include_incomplete
 @passphrase_file
 @click.option("--dry-run", is_flag=True, help="Validate the backup without restoring it.")
+@click.option(
+    "--replace",
+    is_flag=True,
+    help="After the backup is verified, move the node's existing data to DATA_DIR/replaced-*.",
+)
 @as_json
 @click.pass_obj
 def restore(
@@ -320,22 +323,25 @@ def restore(
     include_incomplete: bool,
     passphrase_file: Path | None,
     dry_run: bool,
+    replace: bool,
     as_json: bool,
 ) -> None:
-    """Restore a backup into an empty DATA_DIR.
+    """Restore a backup into the DATA_DIR of a stopped node.
 
     FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
-    The node must be stopped. Objects are written to the configured STORAGE_TYPE, so a backup of
+    DATA_DIR must be empty, unless you add --replace. A warning names each access setting that is
+    more open than at backup time. Objects are written to the configured STORAGE_TYPE, so a backup of
     local storage can be restored to S3.
     The restored hub neither deletes from the original's storage nor writes to its backup
     destination until you run `hexhub takeover`.
     Exit code 10: the hub was restored from a directory or bucket without the listed objects.
     """
-    passphrase = _passphrase(passphrase_file)
+    inputs = [each for each in (file, passphrase_file) if isinstance(each, Path)]
+    job = Restore(options.local, _passphrase(passphrase_file), inputs, dry_run, replace, _progress)
 
     async def work() -> dict[str, Any]:
         async with Selection(file, at, include_incomplete).open(options) as (name, found):
-            checked = await _restore(options, found, passphrase, dry_run)
+            checked = await job.run(found)
         if checked.storage_incomplete:
             click.echo(
                 "hexhub: warning: this backup contains no objects, and they are missing from the "
@@ -343,7 +349,11 @@ def restore(
                 "from the time of the backup, or restore a backup that contains the objects.",
                 err=True,
             )
-        return _describe_backup(name, checked) | {"data_dir": str(options.config.data_dir)}
+        return _describe_backup(name, checked) | {
+            "data_dir": str(options.config.data_dir),
+            "replaced": job.replaced and str(job.replaced),
+            "more_open": warn_about_access(options.local, checked.header),
+        }
 
     value = execute("restore", work())
     word = "can be restored" if dry_run else "restored; start the node"
@@ -352,48 +362,6 @@ def restore(
         text += "\nIf this hub replaces the original, then run `hexhub takeover`."
     show(value, as_json, text)
     _report_missing(file, value)
-
-
-async def _restore(
-    options: Options, found: backup_restore.Backup, passphrase: str | None, dry_run: bool
-) -> read.Summary:
-    from hexhub.node import components, keyring, storage_ownership
-
-    config = options.config
-    carried = read.decrypt_root_secret(found.header, found.secret, passphrase)
-    given = keyring.existing_root_secret(config)
-    old = carried or given
-    if old is None:
-        raise InvalidBackup(
-            "this backup has no secrets: set the SECRET_KEY_BASE of the original hub"
-        )
-    read.verify_root_secret(found.header, old)
-    backup_restore.check_empty(config.data_dir)
-    # A file's checksums come last. Blobs are verified as they arrive, which saves a download.
-    if dry_run or isinstance(found, backup_restore.FileBackup):
-        with _progress("verified") as step:
-            checked = await found.verify(step)
-        if dry_run:
-            return checked
-    config.data_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
-    backup_restore.begin(config.data_dir)
-    if given is None:
-        keyring.save_root_secret(config, old)
-    storage = adapt(await components.open_storage(config))
-    try:
-        target = backup_restore.Target(
-            data_dir=config.data_dir,
-            node=config.node_name,
-            storage=storage,
-            root=given or old,
-            shared_storage=not storage_ownership.is_private(config),
-        )
-        with _progress("restored") as step:
-            return await backup_restore.restore(found, old, target, step)
-    finally:
-        await storage.close()
-        for folder in (config.data_dir, config.storage_path):
-            restore_ownership(folder)
 
 
 COMMANDS = (backup,)

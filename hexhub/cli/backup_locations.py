@@ -101,7 +101,7 @@ def _connect(options: Options, url: S3Url) -> AbstractAsyncContextManager[Backup
     from hexhub.node import components
 
     # The bucket is always read from this machine with its settings, even if a hub is selected.
-    config = Options(options.data_dir, options.config_file, hub="").config
+    config = Options(options.data_dir, options.config_file, hub="", connects=False).config
     return connect(components.backup_bucket_of(config, url))
 
 

@@ -10,7 +10,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from hexhub.cli import node_files
+from hexhub.cli.local_node import LocalNode
 from hexhub.config import Config, check_listening
+from hexhub.config.sources import find_misspelled
 from hexhub.errors import CannotStart, Malformed
 from hexhub.local.mounts import network_file_system
 
@@ -59,6 +62,15 @@ def check_settings(config: Config) -> Iterator[Finding]:
         yield Finding(
             "backups", "note", "secrets are not included", "set HEXHUB_BACKUP_PASSPHRASE_FILE"
         )
+
+
+def check_files_and_variables(node: LocalNode) -> Iterator[Finding]:
+    """Report files that the service cannot use, and variables that look like misspelled settings."""
+    for problem, fix in node_files.find_inaccessible(node):
+        yield Finding("permissions", "bad", problem, fix)
+    names = {*os.environ, *(node.launch.variables if node.launch else ())}
+    for name, meant in find_misspelled(sorted(names)).items():
+        yield Finding("settings", "note", f"{name} is not a setting", f"did you mean {meant}?")
 
 
 def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:

@@ -44,6 +44,7 @@ def recover(
     from cluster import ClusterError, members_on_disk, recover as keep, replicas_on_disk
     from hexhub.backup import copied_tables
 
+    options.local.confirm_offline_change()
     directory, me = options.config.data_dir / "cluster", options.config.node_name
     if not directory.is_dir():
         raise Failed(f"{directory} does not exist: set DATA_DIR or NODE_NAME", 3)

@@ -54,6 +54,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "rules": ("rules",),
     "secret": ("secret",),
     "serve": ("serve",),
+    "service": ("service_install",),
     "signing-key": ("signing_key",),
     "sso": ("sso", "scim"),
     "storage": ("storage",),
@@ -67,7 +68,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
 """The first module has the command (in its COMMANDS), the others add subcommands to it."""
 
 SECTIONS: Mapping[str, tuple[str, ...]] = {
-    "Server": ("serve", "config", "gen-config", "health", "doctor", "cluster"),
+    "Server": ("serve", "service", "config", "gen-config", "health", "doctor", "cluster"),
     "Remote administration": ("login", "logout", "whoami"),
     "Users and access": ("user", "org", "key", "sso", "client", "network"),
     "Packages": ("package", "publish", "mirror", "import", "retention", "quota", "public-key"),

@@ -7,7 +7,9 @@ from dataclasses import asdict
 import click
 
 from hexhub import trust_store
+from hexhub.cli.checks_local import check_files_and_variables
 from hexhub.cli.groups import CommandGroup
+from hexhub.cli.local_node import warn
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.config import check_data_dir, check_listening, describe, reference
 from hexhub.storage.s3_client import check_extra
@@ -56,6 +58,10 @@ def config_check(options: Options, as_json: bool) -> None:
         from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN
 
         click.echo(f"warning: UPSTREAM_URL: {KEY_UNKNOWN}. Run `{KEY_COMMAND}`.", err=True)
+    for finding in check_files_and_variables(options.local):
+        if finding.level == "bad":
+            raise Failed(f"{finding.said}: run `{finding.fix}`")
+        warn(f"{finding.said}: {finding.fix}")
     show({"good": True}, as_json, "the settings are valid")
 
 

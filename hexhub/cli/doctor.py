@@ -36,6 +36,7 @@ def run_checks(options: Options) -> Iterator[Finding]:
         return
     config = options.config
     yield from checks_local.check_settings(config)
+    yield from checks_local.check_files_and_variables(options.local)
     yield from checks_local.check_disk(config, options.node_dir)
     yield from checks_local.check_file_limit()
     yield from checks_local.check_root_secret(config)

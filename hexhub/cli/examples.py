@@ -33,7 +33,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "gen-config haproxy": ("--node hub1 --node hub2 --node hub3 > haproxy.cfg",),
     "gen-config nginx": ("--node hub1 --node hub2 --node hub3 > hexhub.conf",),
     "gen-config systemd": ("> /etc/systemd/system/hexhub.service",),
-    "health": ("ready",),
+    "health": ("ready", "ready --wait 60"),
     "help": ("user create",),
     "hook add": ("https://ci.example.com/hex --org acme --event 'release.*'",),
     "hook resend": ("WEBHOOK_ID DELIVERY_ID",),
@@ -101,6 +101,9 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "secret repair": ("--from-file old-secret.txt",),
     "secret rotate": ("--to-file new-secret.txt",),
     "serve": ("--port 4000 --data-dir /var/lib/hexhub",),
+    "service install": (
+        "--url https://hub.example.com --behind-proxy 127.0.0.1 --backup-dir /var/backups/hexhub",
+    ),
     "signing-key rotate": ("--dry-run", "--to-file new-key.pem --yes"),
     "sso map": ("developers acme:write", "platform --admin"),
     "sso remove": ("developers acme:write",),

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from importlib.resources import files
 from string import Template
+from urllib.parse import urlsplit
 
 import click
 
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options
-from hexhub.config import Config
+from hexhub.config import DEFAULT, Config
 
 TLS = "/etc/hexhub/tls"
 
@@ -47,7 +48,15 @@ node_option = click.option(
 
 
 def _host(config: Config) -> str:
-    return config.url.partition("://")[2].partition(":")[0]
+    return urlsplit(config.url).hostname or ""
+
+
+def _https_port(config: Config) -> int:
+    """The port on which the proxy serves the public URL."""
+    url = urlsplit(config.url)
+    # The port of an HTTP URL, or of the default one, is the node's own.
+    is_public = url.scheme == "https" and (config.sources["url"] != DEFAULT)
+    return url.port if is_public and url.port else 443
 
 
 @gen_config.command("nginx")
@@ -62,6 +71,7 @@ def nginx(options: Options, given: tuple[str, ...]) -> None:
         "nginx",
         servers=servers,
         name=name,
+        port=str(_https_port(config)),
         certificate=f"{TLS}/{name}.pem",
         key=f"{TLS}/{name}.key",
     )
@@ -70,12 +80,18 @@ def nginx(options: Options, given: tuple[str, ...]) -> None:
 
 @gen_config.command("caddy")
 @node_option
+@click.option(
+    "--tls-internal", is_flag=True, help="Use Caddy's own CA, for a host name that is not public."
+)
 @click.pass_obj
-def caddy(options: Options, given: tuple[str, ...]) -> None:
+def caddy(options: Options, given: tuple[str, ...], tls_internal: bool) -> None:
     """Print a Caddyfile with automatic TLS."""
     config = options.config
     servers = " ".join(node_addresses(config, given))
-    click.echo(_render_template("caddy", name=_host(config), servers=servers), nl=False)
+    host, port = _host(config), _https_port(config)
+    name = (f"[{host}]" if ":" in host else host) + ("" if port == 443 else f":{port}")
+    tls = "\ttls internal\n" if tls_internal else ""
+    click.echo(_render_template("caddy", name=name, servers=servers, tls=tls), nl=False)
 
 
 @gen_config.command("haproxy")

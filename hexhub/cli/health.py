@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import ssl
+import time
 
 import click
 
@@ -12,6 +13,7 @@ from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.cli.transport import Request
 
 TIMEOUT_S = 4.0
+RETRY_S = 0.2
 PATHS = {"all": "/health", "live": "/health/live", "read": "/health/read", "ready": "/health/ready"}
 
 
@@ -42,17 +44,40 @@ def request_health(options: Options, path: str) -> tuple[int, bytes]:
         connection.close()
 
 
+def wait_for_health(options: Options, path: str, seconds: float) -> tuple[int, bytes]:
+    """As `request_health`, but retry until the status is 200 or the time has passed."""
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
+        try:
+            status, body = request_health(options, path)
+        except Failed as error:
+            if error.exit_code != 6:
+                raise
+        else:
+            if status == 200:
+                return status, body
+        time.sleep(RETRY_S)
+    return request_health(options, path)
+
+
 @click.command()
 @click.argument("part", type=click.Choice(sorted(PATHS)), default="all")
+@click.option(
+    "--wait",
+    type=click.IntRange(min=0),
+    default=0,
+    metavar="SECONDS",
+    help="Retry for this long, as after a start.",
+)
 @as_json
 @click.pass_obj
-def health(options: Options, part: str, as_json: bool) -> None:
+def health(options: Options, part: str, wait: int, as_json: bool) -> None:
     """Check the health of a node.
 
     With --hub, checks the node that receives the request, and needs no login. --node needs one.
     Exit code 6: the node is unhealthy or unreachable.
     """
-    status, body = request_health(options, PATHS[part])
+    status, body = wait_for_health(options, PATHS[part], wait)
     try:
         value = json.loads(body)
     except ValueError:  # an empty body, or a proxy's error page

@@ -7,11 +7,13 @@ import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
 import click
 
+from hexhub.cli import node_files
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.rules import read_lock
@@ -177,8 +179,9 @@ def mirror_key(
         return
     file = output or config.data_dir / "upstream.pem"
     try:
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(pem)
+        with nullcontext() if output else node_files.writing(options.local, config.data_dir):
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_bytes(pem)
     except OSError as error:
         raise Failed(f"{file} cannot be written: {error.strerror}") from None
     text = f"set UPSTREAM_PUBLIC_KEY_FILE={file} and restart the node"

@@ -6,7 +6,7 @@ import json
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -16,28 +16,18 @@ from urllib.parse import quote
 import click
 
 from hexhub.cli.failures import Failed as Failed
+from hexhub.cli.local_node import LocalNode, Shell, select_node
 from hexhub.cli.remote.urls import normalize_url
 from hexhub.cli.transfers import Upload
 from hexhub.cli.transport import TIMEOUT_S, Request, Response, SocketTransport, Transport
-from hexhub.config import DEFAULT, SERVICE_DATA, Config, find_checkout, find_home, load
+from hexhub.config import Config
 from hexhub.formats.control_characters import for_terminal
-from hexhub.local import nodes
 
 if TYPE_CHECKING:
     from hexhub.cli.remote.hub_client import HubClient
 
 STREAM_TIMEOUT_S = 600.0
 NEXT_LINK = re.compile(r'<([^<>]*)>; ?rel="?next\b')
-
-
-def _resolve_path(path: str) -> str:
-    """Resolve a command-line path against the current directory.
-
-    A path that exists only in the checkout is resolved there, as in earlier versions.
-    """
-    if os.path.exists(path) or not os.path.exists(find_checkout() / path):
-        return os.path.abspath(path)
-    return path
 
 
 @dataclass
@@ -52,6 +42,8 @@ class Options:
     hub_allow_http: bool = False
     node: str | None = None
     """The cluster member that handles the requests to a hub."""
+    connects: bool = True
+    """Whether the command needs a running node."""
 
     @property
     def is_remote(self) -> bool:
@@ -108,53 +100,40 @@ class Options:
             selector = "HEXHUB_HUB" if self.hub is None else "--hub"
             raise Failed(f"{reason}: run it on the node's machine, without {selector}", 2)
 
-    @cached_property
-    def config(self) -> Config:
-        """The settings, from flags, environment and file."""
-        return self.read_config()
-
-    def read_config(self) -> Config:
-        """Load the settings, bypassing the cache. Raises Failed if a hub is selected."""
+    @property
+    def shell(self) -> Shell:
+        """This command's own settings. Raises Failed if a hub is selected."""
         self.require_local("this command reads the node's settings")
         if self.node is not None:
             raise Failed("--node requires --hub: select a local node with --data-dir", 2)
         flags = ({"data_dir": self.data_dir} if self.data_dir else {}) | self.flags
-        if "data_dir" in flags:
-            flags["data_dir"] = _resolve_path(flags["data_dir"])
-        file = Path(_resolve_path(self.config_file)) if self.config_file else None
-        home = find_home(os.environ)
-        return load(os.environ, checkout=find_checkout(), home=home, file=file, flags=flags)
+        return Shell(flags, self.config_file)
+
+    def read_config(self) -> Config:
+        """Load the settings of a node that runs in this process."""
+        return self.shell.load()
+
+    @cached_property
+    def local(self) -> LocalNode:
+        """The node on this machine that the command addresses."""
+        return select_node(self.shell, connects=self.connects)
+
+    @cached_property
+    def config(self) -> Config:
+        """The settings of the addressed node."""
+        return self.local.config
 
     @property
     def listening(self) -> tuple[str, int]:
-        """The node's host and port. An explicit PORT overrides the registered one."""
-        config = self.config
-        if config.sources.get("port", DEFAULT) == DEFAULT:
-            with suppress(Failed):
-                for node in nodes.nodes(config.home):
-                    if node.port and Path(node.data_dir) == self.node_dir:
-                        return node.host, node.port
-        return config.host, config.port
+        """The node's host and port."""
+        return self.local.listening
 
-    @cached_property
+    @property
     def node_dir(self) -> Path:
-        """The data directory of the target node.
-
-        In order: an explicit data directory or NODE_NAME, the only running local node, the default
-        directory, and the systemd service's directory.
-        """
-        sources = self.config.sources
-        explicit = any(sources.get(name, DEFAULT) != DEFAULT for name in ("data_dir", "node_name"))
-        if explicit:
-            return self.config.data_dir
-        running = nodes.nodes(self.config.home)
-        if len(running) == 1:
-            return Path(running[0].data_dir)
-        if not running:
-            usual = self.config.data_dir
-            return SERVICE_DATA if SERVICE_DATA.exists() and not usual.exists() else usual
-        names = ", ".join(f"{node.name} ({node.data_dir})" for node in running)
-        raise Failed(f"several nodes are running: set NODE_NAME or DATA_DIR to one of {names}", 2)
+        """The directory of the node's control socket. Raises Failed if several nodes match."""
+        if self.local.ambiguous_for_reads:
+            raise self.local.ambiguity()
+        return self.local.data_dir
 
     @contextmanager
     def open(
@@ -173,6 +152,8 @@ class Options:
 
         Raises Failed for a transport error and, with `check`, for an error status.
         """
+        if method != "GET" and not self.is_remote:
+            self.local.confirm_target()
         request = Request(method, path, query, body, content, headers or {}, timeout_s)
         with self.transport.open(request) as response:
             response.print_warning()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ import click
 from hexhub.cli import input_files
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
+from hexhub.cli.local_node import warn
 from hexhub.cli.node import STREAM_TIMEOUT_S, Failed, Options, as_json, show
 from hexhub.local import private_files
 
@@ -40,6 +42,12 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     new = input_files.read_text(to_file).strip()
     if len(new) < 32:
         raise Failed(f"{to_file}: a SECRET_KEY_BASE must have at least 32 characters", 2)
+    options.local.confirm_target()
+    config = options.local.own_config
+    file = config.secret_file
+    in_file = config.secret_key_base is None and file.is_file()
+    if in_file and not os.access(file.parent, os.W_OK):
+        raise Failed(f"nothing was changed, because {file} cannot be replaced: use sudo", 4)
     if not yes:
         click.confirm(
             "Every node must be restarted with the new secret afterwards. Continue?", abort=True
@@ -47,13 +55,17 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     value = options.request(
         "POST", "/secret/rotate", body={"secret": new}, timeout_s=STREAM_TIMEOUT_S
     )
-    config = options.config
-    file = options.node_dir / "secret"
-    if config.sources["data_dir"] == "default":
-        file = config.secret_file
-    in_file = config.secret_key_base is None and file.is_file()
     if in_file:
-        private_files.replace(file, new + "\n")
+        try:
+            private_files.replace(file, new + "\n")
+        except OSError as error:
+            raise Failed(
+                f"the secret was rotated, but {file} cannot be written ({error.strerror}): "
+                "correct this, and run the command again before you restart the node"
+            ) from None
+    elif config.secret_key_base is not None and config.secret_key_base.reveal() != new:
+        source = config.sources["secret_key_base"]
+        warn(f"update SECRET_KEY_BASE ({source}) before the restart, or the node will not start")
     text = f"{value['rewrapped']} secrets are encrypted with the new SECRET_KEY_BASE; restart every node"
     text += f" ({file} was updated)" if in_file else " with it"
     text += _unreadable(value)

@@ -10,6 +10,7 @@ import click
 
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.errors import CannotStart
+from hexhub.local.ownership import restore_ownership
 from hexhub.storage.s3_client import check_extra
 
 
@@ -51,7 +52,7 @@ def serve(
     from hexhub.telemetry import logs
 
     gc.freeze()  # modules live until the process exits
-    config = options.config
+    config = options.read_config()
     check_extra(config.storage_type, config.backup_dir)
     file = logs.open_file(config.log_file, config.log_file_max)
     log = logs.configure(config.log_format, config.log_level, file)
@@ -70,12 +71,15 @@ def _show_migration_plan(options: Options, as_json: bool) -> None:
     from cluster import ClusterError, plan
     from hexhub.schema import schema
 
-    check_extra(options.config.storage_type, options.config.backup_dir)
-    directory = options.config.data_dir / "cluster"
+    config = options.config if options.local.service else options.read_config()
+    check_extra(config.storage_type, config.backup_dir)
+    directory = config.data_dir / "cluster"
     try:
         found = plan(directory, schema)
     except (ClusterError, OSError) as error:
         raise Failed(f"a node would not start: {error}") from None
+    finally:
+        restore_ownership(directory)  # opening the tables can create lock files
     if found is None:
         show(None, as_json, f"no data in {directory}: a new hub would be created")
         return

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import os
-import pwd
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from importlib.resources import files
 from pathlib import Path
 from string import Template
@@ -14,14 +13,16 @@ from string import Template
 import click
 
 from hexhub.cli.gen_config import gen_config
+from hexhub.cli.local_node import load_launch
 from hexhub.cli.node import Failed, Options
-from hexhub.config import SERVICE_DATA, Config, find_checkout, load
-from hexhub.errors import CannotStart
+from hexhub.cli.node_files import find_account
+from hexhub.config import Config, find_checkout, service_paths
+from hexhub.config.systemd import USER, read_service
 
-USER = "hexhub"
-ENVIRONMENT_FILE = Path("/etc/hexhub/hexhub.env")
 HOMES = (Path("/home"), Path("/root"), Path("/run/user"))
 """Directories that ProtectHome hides from a service."""
+HIDDEN = (*HOMES, Path("/tmp"), Path("/var/tmp"))
+"""Those directories, and the ones that PrivateTmp replaces."""
 
 
 @gen_config.command("systemd")
@@ -33,20 +34,17 @@ def systemd(options: Options, command: str | None) -> None:
     """Print a systemd unit for /etc/systemd/system.
 
     The unit allows writes to the storage and backup directories in the current settings and in
-    /etc/hexhub/hexhub.env. Regenerate it when they change. Create the service user with
-    `gen-config sysusers`.
+    /etc/hexhub. Regenerate it when they change. Create the service user with `gen-config sysusers`.
+    `hexhub service install` does both.
     """
-    writable = sorted(
-        {*_writable_directories(options.config), *_writable_directories(_load_service_config())}
-    )
-    text = (files("hexhub.cli") / "generated" / "systemd.txt").read_text("utf-8")
-    paths = "".join(f"ReadWritePaths=-{_quoted(path)}\n" for path in writable)
-    click.echo(
-        Template(text).substitute(command=_quoted(command or _program()), writable=paths), nl=False
-    )
-    if not _has_user():
-        _hint(f"create the service user: hexhub gen-config sysusers > /etc/sysusers.d/{USER}.conf")
-        _hint("and then: systemd-sysusers")
+    found = read_service()
+    if found.problem:
+        raise Failed(found.problem)
+    configs = (options.shell.load(check=False), load_launch(found.launch))
+    writable = sorted({path for config in configs for path in writable_directories(config)})
+    click.echo(render_unit(command or find_program(), writable), nl=False)
+    if find_account(USER) is None:
+        _hint("create the service user: hexhub gen-config sysusers | systemd-sysusers -")
     for path in writable:
         _hint(f"{path} must belong to {USER}: install -d -o {USER} -g {USER} {path}")
 
@@ -54,22 +52,30 @@ def systemd(options: Options, command: str | None) -> None:
 @gen_config.command("sysusers")
 def sysusers() -> None:
     """Print /etc/sysusers.d/hexhub.conf, which defines the service user."""
-    click.echo(f'u {USER} - "HexHub" {SERVICE_DATA}')
+    click.echo(sysusers_entry())
+
+
+def render_unit(program: str, writable: Sequence[str], retained: Sequence[str] = ()) -> str:
+    """Return the unit for an executable, with write access to these directories.
+
+    `retained` are `ReadWritePaths` lines of an earlier unit.
+    """
+    text = (files("hexhub.cli") / "generated" / "systemd.txt").read_text("utf-8")
+    lines = [*retained, *(f"ReadWritePaths=-{_quoted(path)}\n" for path in writable)]
+    paths = "".join(dict.fromkeys(lines))
+    return Template(text).substitute(command=_quoted(program), writable=paths)
+
+
+def sysusers_entry() -> str:
+    """Return the line of sysusers.d that defines the service user."""
+    return f'u {USER} - "HexHub" {service_paths.DATA}'
 
 
 def _hint(text: str) -> None:
     click.echo(f"hexhub: {text}", err=True)
 
 
-def _has_user() -> bool:
-    try:
-        pwd.getpwnam(USER)
-    except KeyError:
-        return False
-    return True
-
-
-def _program() -> str:
+def find_program() -> str:
     """Return the path of this executable. Raises Failed if the service cannot run it."""
     beside = Path(sys.executable).with_name("hexhub")
     found = str(beside) if beside.exists() else shutil.which("hexhub") or "/opt/hexhub/bin/hexhub"
@@ -87,35 +93,14 @@ def _program() -> str:
     return found
 
 
-def _load_service_config() -> Config:
-    """Load the settings from the service's environment file."""
-    environ = {"DATA_DIR": str(SERVICE_DATA)}
-    try:
-        lines = ENVIRONMENT_FILE.read_text("utf-8").splitlines()
-    except FileNotFoundError:
-        lines = []
-    except (OSError, UnicodeDecodeError) as error:
-        raise Failed(f"{ENVIRONMENT_FILE} cannot be read: {error}") from None
-    for line in lines:
-        name, _, value = line.strip().partition("=")
-        if name[:1] not in ("", "#", ";"):
-            value = value.strip()
-            quoted = value[:1] in ("'", '"') and value[-1:] == value[:1] and len(value) > 1
-            environ[name.strip()] = value[1:-1] if quoted else value
-    try:
-        return load(environ, checkout=SERVICE_DATA, home=SERVICE_DATA)
-    except CannotStart as error:
-        raise Failed(f"{ENVIRONMENT_FILE}: {error}") from None
-
-
-def _writable_directories(config: Config) -> Iterator[str]:
+def writable_directories(config: Config) -> Iterator[str]:
     """Directories outside the service's own that a node with these settings writes to."""
     for name in ("storage_path", "backup_dir"):
         path = getattr(config, name)
         if not isinstance(path, Path) or config.sources[name] == "default":
             continue
         path = Path(os.path.normpath(path))
-        if not path.is_relative_to(SERVICE_DATA):
+        if not path.is_relative_to(service_paths.DATA):
             yield str(path)
 
 

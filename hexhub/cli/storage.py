@@ -13,13 +13,13 @@ from typing import Any
 
 import click
 
+from hexhub.cli import node_files
 from hexhub.cli.deleting import confirm
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.cli.progress import Progress
 from hexhub.cli.storage_migration import migration
 from hexhub.errors import HubError
-from hexhub.local.ownership import restore_ownership
 
 UNAVAILABLE, DAMAGED, PARTIAL = 6, 7, 10
 
@@ -169,7 +169,8 @@ def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> Non
     use `hexhub storage migration` instead.
     Exit code 10: some objects were not copied.
     """
-    value = asyncio.run(_migrate(options, to, not no_read_back))
+    with node_files.writing(options.local, options.config.storage_path):
+        value = asyncio.run(_migrate(options, to, not no_read_back))
     text = (
         f"{value['wanted']} objects: {value['there']} already present, {value['copied']} copied "
         f"({value['copied_bytes']} bytes), {len(value['failed'])} failed"
@@ -210,7 +211,6 @@ async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]
         bar.end()
         await bucket.close()
         await local.close()
-        restore_ownership(config.storage_path)
     return asdict(report)
 
 

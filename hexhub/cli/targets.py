@@ -31,9 +31,13 @@ LOCAL_ONLY = {
     "mirror key": _SETTINGS,
     "secret rotate": _DATA,
     "serve": _DATA,
+    "service install": "installs a service on this machine",
     "storage migrate": _DATA,
 }
 """Commands that refuse `--hub`, with the reason."""
+
+WITHOUT_SOCKET = LOCAL_ONLY.keys() - {"cluster init", "cluster join", "secret rotate"}
+"""Commands that use a node's files, and work while it is stopped."""
 
 STANDALONE = frozenset(
     {
@@ -78,8 +82,10 @@ class _CheckedCallback:
 
     def __call__(self, /, **parameters: Any) -> Any:
         options = click.get_current_context().find_object(Options)
-        if options is not None and options.is_remote:
-            self._check(options)
+        if options is not None:
+            options.connects = self.path not in WITHOUT_SOCKET
+            if options.is_remote:
+                self._check(options)
         return self.callback(**parameters)
 
     def _check(self, options: Options) -> None:

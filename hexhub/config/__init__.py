@@ -1,7 +1,6 @@
 """The settings of a node: their sources, valid values and defaults."""
 
 from hexhub.config.data_directories import (
-    SERVICE_DATA,
     check_data_dir,
     find_checkout,
     find_home,
@@ -15,7 +14,6 @@ from hexhub.config.values import STARS, Network, Secret
 
 __all__ = [
     "DEFAULT",
-    "SERVICE_DATA",
     "SETTINGS_FILE",
     "STARS",
     "Config",

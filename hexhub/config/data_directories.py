@@ -7,11 +7,9 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
+from hexhub.config import service_paths
 from hexhub.config.settings import Config
 from hexhub.errors import CannotStart
-
-SERVICE_DATA = Path("/var/lib/hexhub")
-"""The data directory of the systemd service (`hexhub gen-config systemd`)."""
 
 _ROOT = Path(__file__).resolve().parents[2]
 # Full and read-only disks are reported elsewhere; a node that only reads can start on them.
@@ -20,13 +18,14 @@ _WRONG_PLACE = frozenset(
 )
 
 
-def _in_checkout() -> bool:
+def in_checkout() -> bool:
+    """Whether this program runs from a source checkout."""
     return (_ROOT / "pyproject.toml").is_file()
 
 
 def find_checkout() -> Path:
     """Return the source checkout, or the current directory for an installed package."""
-    return _ROOT if _in_checkout() else Path.cwd()
+    return _ROOT if in_checkout() else Path.cwd()
 
 
 def find_home(environ: Mapping[str, str]) -> Path:
@@ -35,11 +34,16 @@ def find_home(environ: Mapping[str, str]) -> Path:
     This is `data` in a checkout. An installed package uses systemd's state directory or
     `$XDG_DATA_HOME/hexhub`, unless version 0.1.0 has already used `data` in the current directory.
     """
-    if _in_checkout():
+    if in_checkout():
         return _ROOT / "data"
     before = Path.cwd() / "data"
     if any((before / "run").glob("*.lock")):
         return before
+    return home_from_environment(environ)
+
+
+def home_from_environment(environ: Mapping[str, str]) -> Path:
+    """Return systemd's state directory, or else `$XDG_DATA_HOME/hexhub`."""
     # STATE_DIRECTORY is a colon-separated list.
     given = Path(environ.get("STATE_DIRECTORY", "").partition(":")[0])
     if given.is_absolute():
@@ -48,7 +52,7 @@ def find_home(environ: Mapping[str, str]) -> Path:
     if data.is_absolute():
         return data / "hexhub"
     home = Path(environ.get("HOME", ""))
-    return home / ".local" / "share" / "hexhub" if home.is_absolute() else SERVICE_DATA
+    return home / ".local" / "share" / "hexhub" if home.is_absolute() else service_paths.DATA
 
 
 def check_data_dir(config: Config) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from pathlib import Path
 
 from hexhub.config.loading import load
@@ -16,10 +17,12 @@ _HEAD = """\
 """
 
 
-def example() -> str:
-    """Return an example TOML settings file that lists every setting with its default."""
+def example(values: Mapping[str, str] | None = None) -> str:
+    """Return a TOML settings file with these TOML `values`, and every default as a comment."""
     defaults = load({}, checkout=Path("/"))
     lines = [_HEAD]
+    if values:
+        lines.append("".join(f"{name} = {value}\n" for name, value in values.items()))
     for name, about in declared().items():
         if name in GROUPS:
             lines.append(f"\n# {GROUPS[name]}\n")

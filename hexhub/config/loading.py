@@ -11,8 +11,10 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
+from hexhub.config import service_paths
+from hexhub.config.launch import Launch
 from hexhub.config.settings import SETTINGS_FILE, Config, Declaration, declared, format_value
-from hexhub.config.sources import PREFIX, RawValue, Source, find, read_sources
+from hexhub.config.sources import PREFIX, RawValue, find, read_sources
 from hexhub.config.values import STARS
 from hexhub.errors import CannotStart
 
@@ -39,46 +41,61 @@ def load(
     home: Path | None = None,
     file: Path | None = None,
     flags: Mapping[str, str] = MappingProxyType({}),
+    launch: Launch | None = None,
+    check: bool = True,
 ) -> Config:
     """Load the effective settings, using only the arguments and the files that they name.
 
     `flags` maps setting names, such as `port`, to raw values. `file` is a TOML file. It defaults to
     `HEXHUB_CONFIG`, then to `hexhub.toml` in `home`, the parent of the default data directories.
     Relative paths resolve against `checkout`, so commands find the same node from any directory.
+    `launch` is the environment of another process, the node, and `environ` overrides it.
 
-    Raises CannotStart for unknown settings and for invalid or conflicting values.
+    Raises CannotStart for unknown settings, invalid values and, with `check`, conflicting values.
     """
     checkout = checkout.absolute()
     home = checkout / "data" if home is None else home
-    file = settings_file(environ, home, file)
-    sources = read_sources(environ, None if file is None else checkout / file, flags)
+    home = home if launch is None else launch.home
+    if file is not None:
+        files = [checkout / file]
+    elif launch is None or environ.get(PREFIX + "CONFIG"):
+        files = settings_files(environ, home, checkout)
+    else:
+        files = settings_files_of(launch)
+    sources = read_sources(environ, files, flags, launch)
     known: dict[str, Any] = {"checkout": checkout, "home": home}
     origins: dict[str, str] = {}
     for name, about in declared().items():
-        known[name], origins[name] = _value(name, about, sources, known)
-    config = Config(sources=MappingProxyType(origins), **known)
-    _check(config)
+        found = find(name, about, sources, checkout)
+        if found is None:
+            known[name], origins[name] = about.default(known), DEFAULT
+            continue
+        value = _parse(found, about)
+        known[name] = found.directory / value if isinstance(value, Path) else value
+        origins[name] = found.kind
+        files += [found.file] if found.file else []
+    config = Config(sources=MappingProxyType(origins), files=tuple(files), **known)
+    if check:
+        _check(config)
     return config
 
 
-def settings_file(environ: Mapping[str, str], home: Path, file: Path | None) -> Path | None:
-    """The TOML file in use, if there is one."""
-    if file is not None:
-        return file
-    if environ.get(PREFIX + "CONFIG"):
-        return Path(environ[PREFIX + "CONFIG"])
-    usual = home / SETTINGS_FILE
-    return usual if os.path.exists(usual) else None
+def settings_files(environ: Mapping[str, str], home: Path, directory: Path) -> list[Path]:
+    """The TOML files that a node with this environment reads, highest precedence first.
+
+    The service's file in its data directory predates the one in /etc/hexhub, and overrides it.
+    """
+    if named := environ.get(PREFIX + "CONFIG"):
+        return [directory / named]
+    usual = [home / SETTINGS_FILE]
+    if service_paths.is_service(environ):
+        usual.append(service_paths.settings_file())
+    return [directory / file for file in usual if os.path.exists(file)]
 
 
-def _value(
-    name: str, about: Declaration, sources: tuple[Source, ...], known: Mapping[str, Any]
-) -> tuple[object, str]:
-    found = find(name, about, sources, known["checkout"])
-    if found is None:
-        return about.default(known), DEFAULT
-    value = _parse(found, about)
-    return (known["checkout"] / value if isinstance(value, Path) else value), found.kind
+def settings_files_of(launch: Launch) -> list[Path]:
+    """As `settings_files`, for another process."""
+    return settings_files(launch.environ, launch.home, launch.directory)
 
 
 def _parse(found: RawValue, about: Declaration) -> object:

@@ -130,6 +130,8 @@ class Config:
     home: Path
     """The parent of the default data directories."""
     sources: Mapping[str, str] = field(repr=False, compare=False)
+    files: tuple[Path, ...] = field(default=(), repr=False, compare=False)
+    """The settings files and secret files that were read."""
 
     # Server
     hex_test_mode: bool = _setting(

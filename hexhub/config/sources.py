@@ -1,16 +1,18 @@
 """Reads raw setting values from flags, the environment and the settings file.
 
-Precedence, highest first: flags, `HEXHUB_<NAME>`, the bare variable name, the file. An empty value
-counts as unset.
+Precedence, highest first: flags, `HEXHUB_<NAME>`, the bare variable name, the same two in the
+environment of the addressed node, the files. An empty value counts as unset.
 """
 
 from __future__ import annotations
 
+import difflib
 import re
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
+from hexhub.config.launch import Launch
 from hexhub.config.settings import Declaration, declared
 from hexhub.errors import CannotStart, Malformed
 from hexhub.formats import text_file
@@ -33,11 +35,13 @@ class Source:
     """The raw values of one source, keyed by field name, legacy name or `<secret>_file`.
 
     `label` gives a key's spelling for errors, and `kind` gives its source for `config show`.
+    `directory` is the base of its relative paths, if that is not the checkout.
     """
 
     texts: Mapping[str, str]
     label: Callable[[str], str]
     kind: Callable[[str], str]
+    directory: Path | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +51,9 @@ class RawValue:
     text: str
     label: str
     kind: str
+    directory: Path
+    file: Path | None = None
+    """The secret file that contains the value."""
 
 
 def keys(name: str, about: Declaration) -> tuple[str, ...]:
@@ -79,6 +86,18 @@ def _of_environment(prefix: str, texts: Mapping[str, str]) -> Source:
         return prefix + key.upper()
 
     return Source(texts, label, lambda key: f"environment {label(key)}")
+
+
+def _of_launch(prefix: str, texts: Mapping[str, str], launch: Launch) -> Source:
+    origins = {name.upper(): variable.origin for name, variable in launch.variables.items()}
+
+    def kind(key: str) -> str:
+        return origins.get(prefix + key.upper(), "")
+
+    def label(key: str) -> str:
+        return prefix + key.upper() + (f" ({kind(key)})" if kind(key) else "")
+
+    return Source(texts, label, kind, launch.directory)
 
 
 def _prefixed(environ: Mapping[str, str]) -> dict[str, str]:
@@ -159,20 +178,47 @@ def read(path: Path, what: str) -> str:
 
 
 def read_sources(
-    environ: Mapping[str, str], file: Path | None, flags: Mapping[str, str]
+    environ: Mapping[str, str],
+    files: Sequence[Path],
+    flags: Mapping[str, str],
+    launch: Launch | None = None,
 ) -> tuple[Source, ...]:
     """Read all sources, highest precedence first. Raises CannotStart for unknown settings."""
     known = _known()
-    prefixed = _of_environment(PREFIX, _prefixed(environ))
-    strict = [_of_flags(flags), prefixed]
-    if file is not None:
-        strict.append(_of_file(file))
-    for source in strict:
+    sources = [
+        _of_flags(flags),
+        _of_environment(PREFIX, _prefixed(environ)),
+        _of_environment("", _bare(environ, known)),
+    ]
+    if launch is not None:
+        sources.append(_of_launch(PREFIX, _prefixed(launch.environ), launch))
+        sources.append(_of_launch("", _bare(launch.environ, known), launch))
+    directory = None if launch is None else launch.directory
+    sources += [replace(_of_file(file), directory=directory) for file in files]
+    for source in sources:
         for key in source.texts:
             if key not in known:
                 _refuse_unknown(source, key, known)
-    bare = _of_environment("", _bare(environ, known))
-    return (*strict[:2], bare, *strict[2:])
+    return tuple(sources)
+
+
+def find_misspelled(names: Iterable[str]) -> dict[str, str]:
+    """Map the unprefixed variables that have no effect, but resemble a setting, to that setting.
+
+    They are not errors, because they may be meant for another program.
+    """
+    known = _known()
+    spellings = {
+        key: key.upper() if about.bare else PREFIX + key.upper() for key, about in known.items()
+    }
+    found = {}
+    for name in names:
+        # A single word, such as HOST or TITLE, is too common to indicate a mistake.
+        if name.isupper() and "_" in name and not name.startswith(PREFIX):
+            near = difflib.get_close_matches(name[:100].lower(), spellings, n=1, cutoff=0.92)
+            if near and spellings[near[0]] != name:
+                found[name] = spellings[near[0]]
+    return found
 
 
 def _refuse_unknown(source: Source, key: str, known: Mapping[str, Declaration]) -> None:
@@ -186,15 +232,16 @@ def find(
 ) -> RawValue | None:
     """Return a setting's raw value from the first source that has it. Raises CannotStart."""
     for source in sources:
+        directory = source.directory or checkout
         for key in keys(name, about):
             text = source.texts.get(key, "").strip()
             file = source.texts.get(key + _FILE, "").strip() if about.secret else ""
             if text and file:
                 raise CannotStart(f"set one of {source.label(key)} and {source.label(key + _FILE)}")
             if text:
-                return RawValue(text, source.label(key), source.kind(key))
+                return RawValue(text, source.label(key), source.kind(key), directory)
             if file:
-                return _from_secret_file(checkout / file, source, key + _FILE)
+                return _from_secret_file(directory / file, source, key + _FILE)
     return None
 
 
@@ -202,4 +249,4 @@ def _from_secret_file(path: Path, source: Source, key: str) -> RawValue:
     text = read(path, f"file of {source.label(key)},").strip()
     if not text:
         raise CannotStart(f"{source.label(key)}: {path} is empty")
-    return RawValue(text, source.label(key), source.kind(key))
+    return RawValue(text, source.label(key), source.kind(key), path.parent, path)

@@ -145,12 +145,24 @@ def path(value: str) -> Path:
     """Parse a path. `load` resolves relative paths against the checkout."""
     if value.startswith("~"):
         raise ValueError("must be a full path (~ is not expanded)")
+    if value.startswith(("'", '"')):
+        raise ValueError("must not be quoted (Docker's env files keep the quotes)")
+    if _has_scheme(value):
+        raise ValueError("must be a local path instead of a URL")
     return Path(value)
+
+
+def _has_scheme(value: str) -> bool:
+    scheme, is_url, _ = value.partition("://")
+    return bool(is_url) and "/" not in scheme and not value.startswith(("'", '"'))
 
 
 def path_or_s3_url(value: str) -> Path | s3_url.S3Url:
     """Parse a path or `s3://BUCKET/PREFIX`."""
-    return s3_url.parse(value) or path(value)
+    url = s3_url.parse(value)
+    if url is None and _has_scheme(value):
+        raise ValueError("must be a directory or s3://BUCKET/PREFIX")
+    return url or path(value)
 
 
 def secret(least: int) -> Callable[[str], Secret]:

@@ -16,10 +16,16 @@ def create(path: Path, text: str) -> None:
 
 
 def replace(path: Path, text: str) -> None:
-    """Create or replace a file with mode 0600, atomically and durably. Raises OSError."""
+    """Create or replace a file with mode 0600, atomically and durably. Raises OSError.
+
+    When root replaces a file, its owner is preserved, so that a service can still read it.
+    """
     from cluster.files import rename_durably  # only here: importing `cluster` is slow
 
     new = path.with_name(path.name + ".new")
     new.unlink(missing_ok=True)
     create(new, text)
+    if os.geteuid() == 0 and path.exists():
+        owner = path.stat()
+        os.lchown(new, owner.st_uid, owner.st_gid)
     rename_durably(new, path)

@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from hexhub.cli import hexhub, service
 from hexhub.cli.node import Failed
+from hexhub.config import service_paths
 from tests.programs import require
 
 NODES = ["--node", "127.0.0.1:4001", "--node", "127.0.0.1:4002"]
@@ -75,7 +76,8 @@ def test_systemd_takes_the_unit(tmp_path: Path) -> None:
 def service_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Stands for /etc/hexhub/hexhub.env."""
     file = tmp_path / "hexhub.env"
-    monkeypatch.setattr(service, "ENVIRONMENT_FILE", file)
+    monkeypatch.setattr(service_paths, "SETTINGS", tmp_path)
+    monkeypatch.setattr(service_paths, "UNIT", tmp_path / "hexhub.service")
     return file
 
 
@@ -120,3 +122,13 @@ def test_nodes_come_from_the_cluster_settings_when_not_given() -> None:
     assert "reverse_proxy one:4100 two:4100 {" in said
     assert "hub.example.org {" in said
     assert "reverse_proxy 127.0.0.1:4000 {" in generated("caddy")
+
+
+def test_proxies_listen_on_the_port_of_the_public_url() -> None:
+    url = {"HEXHUB_URL": "https://hub.example.org:8443"}
+    assert "\nhub.example.org:8443 {\n\ttls internal\n" in generated(
+        "caddy", "--tls-internal", **url
+    )
+    assert "listen 8443 ssl;" in generated("nginx", **url)
+    assert "\n[fd00::1]:8443 {\n" in generated("caddy", HEXHUB_URL="https://[fd00::1]:8443")
+    assert "\nlocalhost {\n" in generated("caddy", HEXHUB_URL="")

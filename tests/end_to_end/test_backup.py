@@ -71,7 +71,7 @@ def test_every_line_of_the_page_works_and_nothing_is_lost(tmp_path: Path) -> Non
         assert node.fingerprint() == fingerprint
         assert node.request("GET", "/tarballs/decimal-1.0.0.tar").body == body
         assert node.request("GET", "/api/users/me", key=key).status == 200
-        assert "intact" in said[lines()[1]]
+        assert "intact" in said[next(line for line in said if "backup verify" in line)]
     finally:
         node.stop()
 

@@ -62,8 +62,6 @@ def follow(node, lines, others=()):
             until(lambda: node.request("GET", "/health/ready").status == 200, "a ready node")
         elif line == "systemctl stop hexhub":
             assert node.stop() == 0
-        elif line == "rm -rf /var/lib/hexhub/*":
-            shutil.rmtree(node.environment["DATA_DIR"])
         else:
             node.command(*line.removeprefix("hexhub ").split())
 

@@ -505,7 +505,7 @@ def test_the_first_administrator_comes_with_a_password_from_a_file(tmp_path: Pat
 
 def test_every_setting_says_what_it_means_and_what_it_is_without_a_value() -> None:
     settings = describe(configured())
-    assert len(settings) == len(fields(Config)) - 3  # all but checkout, home and sources
+    assert len(settings) == len(fields(Config)) - 4  # all but checkout, home, sources and files
     assert len({setting.name for setting in settings}) == len(settings)
     for setting in settings:
         assert setting.meaning

@@ -10,7 +10,7 @@ import click
 import pytest
 
 from hexhub import cli
-from hexhub.cli import bundle, node, targets
+from hexhub.cli import bundle, local_node, node, targets
 from hexhub.cli.examples import EXAMPLE_ARGUMENTS
 from hexhub.cli.follow_ups import with_hub
 from tests.hexhub.cli.test_every_command import ALL
@@ -87,8 +87,12 @@ def isolated(mock, tmp_path, monkeypatch):
     """Fail the test if a command loads settings, looks for a node or creates its directories."""
     monkeypatch.chdir(tmp_path)
     write_inputs()
-    monkeypatch.setattr(node, "load", lambda *_, **__: pytest.fail("loaded the local settings"))
-    monkeypatch.setattr(node.nodes, "nodes", lambda *_: pytest.fail("looked for a local node"))
+    monkeypatch.setattr(
+        local_node, "load", lambda *_, **__: pytest.fail("loaded the local settings")
+    )
+    monkeypatch.setattr(
+        local_node.nodes, "nodes", lambda *_: pytest.fail("looked for a local node")
+    )
     mock.environ |= {"DATA_DIR": str(tmp_path / "data"), "XDG_CACHE_HOME": str(tmp_path / "cache")}
     yield mock.reply(403, {"message": "denied by the hub"})
     assert not Path("data").exists()

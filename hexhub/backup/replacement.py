@@ -1,0 +1,66 @@
+"""Moves a stopped node's data aside, so that a restore can replace it without deleting anything."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Iterable
+from contextlib import AbstractContextManager, nullcontext
+from pathlib import Path
+
+from cluster.lock import LOCK, hold_lock
+from hexhub.backup.restore import CLUSTER, RESTORING
+from hexhub.storage.local import sync_folder
+
+PREFIX = "replaced-"
+NOT_DATA = frozenset({RESTORING, "run", "lost+found"})
+
+
+def check_stopped(data_dir: Path) -> None:
+    """Raise DataInUse if a process uses the tables."""
+    with _lock(data_dir):
+        pass
+
+
+def _lock(data_dir: Path) -> AbstractContextManager[None]:
+    # Creating the file would leave one that root owns.
+    return hold_lock(data_dir / CLUSTER) if (data_dir / CLUSTER / LOCK).exists() else nullcontext()
+
+
+def set_aside(data_dir: Path, retained: Iterable[Path]) -> Path | None:
+    """Move the node's data into a new subdirectory, and return it; None if there is no data.
+
+    Entries that contain a `retained` path stay, as do mount points and symbolic links.
+    Raises DataInUse or OSError.
+    """
+    # A retained path may be a link into the directory, or be reached through a link in it.
+    paths = [path for each in retained for path in (Path(os.path.abspath(each)), each.resolve())]
+    entries = [
+        entry
+        for entry in sorted(data_dir.iterdir(), key=lambda entry: entry.name != CLUSTER)
+        if entry.name == CLUSTER or _is_movable(entry, paths)
+    ]
+    if not entries:
+        return None
+    # Once the tables have moved, this marker keeps the node from starting as an empty hub.
+    (data_dir / RESTORING).mkdir(mode=0o700, exist_ok=True)
+    folder = Path(tempfile.mkdtemp(prefix=PREFIX, dir=data_dir))
+    sync_folder(data_dir)
+    with _lock(data_dir):
+        for entry in entries:
+            entry.rename(folder / entry.name)
+    sync_folder(folder)
+    sync_folder(data_dir)
+    return folder
+
+
+def _is_movable(entry: Path, retained: list[Path]) -> bool:
+    if (
+        entry.name in NOT_DATA
+        or entry.name.startswith(PREFIX)
+        or entry.is_mount()
+        or entry.is_symlink()
+    ):
+        return False
+    spellings = (Path(os.path.abspath(entry)), entry.resolve())
+    return not any(path.is_relative_to(each) for path in retained for each in spellings)

@@ -1,0 +1,172 @@
+"""Which node a local command addresses, and whose settings it uses."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from hexhub.config import data_directories, load, service_paths
+from hexhub.local import nodes
+from tests.hexhub.cli.commands import operated, run
+
+
+class Machine:
+    """An installed package, a user's home, and the service's directories."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.home = folder / "home/.local/share/hexhub"
+        self.data, self.etc = folder / "data", folder / "etc"
+        self.running = {}
+        self.etc.mkdir()
+
+    def run(self, *arguments, **environ):
+        return run(*arguments, environ={"HOME": str(self.folder / "home")} | environ)
+
+    def settings(self, *arguments, **environ):
+        output = self.run("config", "show", "--json", *arguments, **environ)
+        assert output.code == 0, output
+        return {row["name"]: row["value"] for row in json.loads(output.out)}
+
+    def write(self, name, text):
+        (self.etc / name).parent.mkdir(exist_ok=True)
+        (self.etc / name).write_text(text)
+
+    def register(self, home, data_dir, pid=0, port=4000):
+        node = nodes.RunningNode(data_dir.name, pid, "127.0.0.1", port, "", str(data_dir))
+        data_dir.mkdir(parents=True, exist_ok=True)
+        self.running.setdefault(home, []).append(node)
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    machine = Machine(tmp_path)
+    monkeypatch.setattr(data_directories, "_ROOT", tmp_path / "site-packages")
+    monkeypatch.setattr(service_paths, "DATA", machine.data)
+    monkeypatch.setattr(service_paths, "SETTINGS", machine.etc)
+    monkeypatch.setattr(service_paths, "UNIT", machine.etc / "hexhub.service")
+    monkeypatch.setattr(nodes, "nodes", lambda home: machine.running.get(home, []))
+    monkeypatch.chdir(tmp_path)
+    return machine
+
+
+def test_stopped_service_supplies_its_settings(machine):
+    machine.write("hexhub.env", "PORT=4100\nSTORAGE_PATH=objects\n")
+    machine.write("hexhub.toml", "port = 1\nanonymous_read = false\n")
+    for selector in ((), ("--data-dir", str(machine.data))):
+        found = machine.settings(*selector)
+        assert (found["PORT"], found["ANONYMOUS_READ"]) == ("4100", "false")
+        assert found["STORAGE_PATH"] == str(machine.data / "objects")
+    assert f"file {machine.etc}/hexhub.env" in machine.run("config", "show").out
+
+
+def test_unit_drop_ins_and_options_apply_in_the_order_of_systemd(machine):
+    machine.write("other.env", "HEXHUB_TITLE=file\n")
+    machine.write(
+        "hexhub.service",
+        f"[Service]\nEnvironmentFile=-{machine.etc}/other.env\nExecStart=/bin/hexhub serve --port 7\n"
+        f"Environment=DATA_DIR={machine.data} HEXHUB_TITLE=unit \\\n NODE_NAME=unit PORT=1\n",
+    )
+    machine.write("hexhub.service.d/a.conf", '[Service]\nEnvironment="NODE_NAME=hub7"\n')
+    found = machine.settings()
+    assert (found["HEXHUB_TITLE"], found["NODE_NAME"], found["PORT"]) == ("file", "hub7", "7")
+    assert machine.settings(NODE_NAME="hub7")["DATA_DIR"] == str(machine.data)
+    assert machine.settings(NODE_NAME="hub8")["DATA_DIR"] == str(machine.home / "hub8")
+
+
+def test_service_reads_both_settings_files(machine):
+    machine.data.mkdir()
+    (machine.data / "hexhub.toml").write_text("port = 4100\n")
+    machine.write("hexhub.toml", "port = 1\nanonymous_read = false\n")
+    config = load({"STATE_DIRECTORY": str(machine.data)}, checkout=machine.data, home=machine.data)
+    assert (config.port, config.anonymous_read) == (4100, "false")
+    assert load({}, checkout=machine.data, home=machine.data).anonymous_read == "true"
+    refused = machine.run("config", "init")
+    assert (refused.code, f"{machine.data}/hexhub.toml already exists" in refused.err) == (5, True)
+
+
+def test_handwritten_unit_that_ignores_the_settings_file(machine):
+    machine.write(
+        "hexhub.service", f"[Service]\nUser=nobody\nEnvironment=DATA_DIR={machine.data}\n"
+    )
+    assert "would not read" in machine.run("config", "init").err
+    machine.write("hexhub.toml", "anonymous_read = false\n")
+    assert machine.settings()["ANONYMOUS_READ"] == "true"
+
+
+def test_another_data_directory_ignores_the_service(machine):
+    machine.write("hexhub.env", "PORT=4100\nHEXHUB_NONSENSE=1\n")
+    machine.write("hexhub.toml", "not TOML")
+    output = machine.run("config", "check", DATA_DIR=str(machine.folder / "other"))
+    assert (output.code, output.err) == (0, "")
+    assert "hexhub.toml is not TOML" in machine.run("config", "check").err
+
+
+def test_shell_overrides_are_named_without_their_values(machine):
+    machine.write("hexhub.env", f"PORT=4100\nSECRET_KEY_BASE={'a' * 32}\n")
+    output = machine.run("config", "show", PORT="4100", SECRET_KEY_BASE="b" * 32)
+    assert "this shell overrides SECRET_KEY_BASE, but" in output.err
+    assert "a" * 32 not in output.out + output.err
+    assert "b" * 32 not in output.out + output.err
+
+
+@pytest.mark.parametrize(
+    "command", ["cluster recover --discard-others b", "storage migrate --to s3"]
+)
+def test_offline_change_refuses_a_shell_that_contradicts_the_service(machine, command):
+    machine.write("hexhub.env", f"STORAGE_PATH={machine.folder}/objects\n")
+    output = machine.run(*command.split(), STORAGE_PATH=str(machine.folder / "elsewhere"))
+    assert (output.code, "set STORAGE_PATH differently" in output.err) == (2, True)
+
+
+@pytest.mark.parametrize("running", [False, True])
+def test_change_refuses_two_candidates(machine, running):
+    machine.write("hexhub.env", "")
+    (machine.home / "hex_hub1").mkdir(parents=True)
+    if running:
+        machine.register(machine.home, machine.home / "hex_hub1")
+        machine.register(machine.data, machine.data)
+    for command in ("org create acme --admin mara", "cluster recover --discard-others b"):
+        output = machine.run(*command.split())
+        assert output.code == 2
+        assert f"({machine.data})" in output.err
+        assert f"({machine.home}/hex_hub1)" in output.err
+
+
+def test_running_node_supplies_its_environment(machine):
+    waiting = [sys.executable, "-c", "print(flush=True); input()", "serve", "--port=4100"]
+    environ = {"NODE_NAME": "hub2", "ANONYMOUS_READ": "false"}
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with ExitStack() as stack:
+        process = stack.enter_context(subprocess.Popen(waiting, env=environ, **pipes))
+        stack.callback(process.kill)
+        process.stdout.readline()
+        machine.register(machine.home, machine.home / "hub2", process.pid, 4100)
+        found = machine.settings()
+        assert (found["NODE_NAME"], found["PORT"]) == ("hub2", "4100")
+        assert found["ANONYMOUS_READ"] == "false"
+        assert machine.settings(DATA_DIR=str(machine.home / "hub2"))["ANONYMOUS_READ"] == "true"
+        assert machine.settings(PORT="4200")["NODE_NAME"] == "hex_hub1"
+
+
+def test_misspelled_variable_of_the_service_is_a_warning(machine):
+    machine.write("hexhub.env", "ANONYMOUS_READS=false\n")
+    output = machine.run("config", "check")
+    assert (output.code, "did you mean ANONYMOUS_READ?" in output.err) == (0, True)
+
+
+@pytest.mark.socket_only("tests the selection of a local node")
+async def test_change_names_its_target_on_standard_error(machine, tmp_path):
+    async with operated(tmp_path) as node:
+        machine.write("hexhub.toml", "not TOML")  # the socket needs no settings
+        implicit = {"DATA_DIR": "", "HOME": str(tmp_path / "home")}
+        await node.hub.user("mara")
+        output = await node("key", "create", "a", "--user", "mara", **implicit)
+        assert (output.code, len(output.out.split())) == (0, 1)
+        assert output.err == f"hexhub: target: the systemd service ({machine.data})\n"
+        assert (await node("user", "list", **implicit)).err == ""
+        assert (await node("key", "create", "b", "--user", "mara")).err == ""

@@ -1,0 +1,77 @@
+"""`backup restore --replace`, and the warning about access settings."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from functools import partial
+
+import pytest
+
+from cluster.lock import hold_lock
+from tests.hexhub.cli.commands import operated, run
+
+pytestmark = pytest.mark.socket_only("restores on the local machine")
+
+
+def content(folder):
+    files = (path for path in folder.rglob("*") if path.is_file() and path.name != "lock")
+    return {str(path.relative_to(folder)): path.read_bytes() for path in files}
+
+
+@pytest.fixture
+async def restore(tmp_path):
+    """Restores a backup, which is inside the data directory of an existing hub."""
+    data = tmp_path / "target"
+    for name in ("cluster/META", "storage/ab/old", "secret", "tls/ca.pem", "backups/other"):
+        (data / name).parent.mkdir(parents=True, exist_ok=True)
+        (data / name).write_text("x" * 32)
+    (data / "hexhub.toml").write_text("")
+    (data / "passphrase").write_text("correct horse battery\n")
+    arguments = (str(data / "backups/hub.tar.gz"), "--passphrase-file", str(data / "passphrase"))
+    async with operated(tmp_path / "source") as node:
+        node.hub.hub.access_settings.anonymous_read = "false"
+        assert (await node("backup", "create", *arguments)).code == 0
+
+    def command(*more, **environ):
+        known = {"DATA_DIR": str(data), "HEXHUB_UPSTREAM_CA_FILE": str(data / "tls/ca.pem")}
+        return run("backup", "restore", *arguments, *more, environ=known | environ)
+
+    restore = partial(asyncio.to_thread, command)
+    restore.secret = node.hub.hub.keys.root.decode()
+    return restore
+
+
+async def test_previous_data_moves_and_settings_stay(restore, tmp_path):
+    data = tmp_path / "target"
+    assert "--replace" in (await restore()).err
+    output = await restore("--replace", "--json")
+    assert output.code == 0, output
+    (aside,) = data.glob("replaced-*")
+    assert json.loads(output.out)["replaced"] == str(aside)
+    assert set(content(aside)) == {"cluster/META", "storage/ab/old", "secret"}
+    assert {"tls/ca.pem", "backups/other", "hexhub.toml", "passphrase"} <= set(content(data))
+    assert (data / "secret").read_text().strip() == restore.secret
+
+
+@pytest.mark.parametrize("fault", ["truncated", "passphrase", "running", "dry run"])
+async def test_nothing_moves_unless_the_restore_can_proceed(restore, tmp_path, fault):
+    data = tmp_path / "target"
+    if fault == "truncated":
+        file = data / "backups/hub.tar.gz"
+        file.write_bytes(file.read_bytes()[:-600])
+    elif fault == "passphrase":
+        (data / "passphrase").write_text("another long passphrase\n")
+    before = content(data)
+    with hold_lock(data / "cluster" if fault == "running" else tmp_path):
+        output = await restore("--replace", *(["--dry-run"] if fault == "dry run" else []))
+    assert output.code == {"running": 5, "dry run": 0}.get(fault, 7), output
+    assert content(data) == before
+
+
+async def test_more_open_settings_are_reported(restore):
+    output = await restore("--replace", "--dry-run", "--json")
+    assert "ANONYMOUS_READ" in json.loads(output.out)["more_open"]
+    assert "ANONYMOUS_READ is true, which allows more than false" in output.err
+    output = await restore("--replace", "--dry-run", ANONYMOUS_READ="false")
+    assert "ANONYMOUS_READ" not in output.err
