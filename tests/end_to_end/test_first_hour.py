@@ -8,19 +8,19 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 import sys
-import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 
+import click
 import pytest
 
 from tests.end_to_end.clean import Checkout, Machine
 from tests.end_to_end.mix import mix_home, require_mix
 from tests.support.node import ROOT
 from tests.support.own_network import own_network
+from tests.support.wheel import build_wheel
 
 pytestmark = pytest.mark.release
 
@@ -61,22 +61,14 @@ def test_from_a_checkout(tmp_path: Path) -> None:
 def program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The `bin` of an environment into which a built package was installed."""
     folder = tmp_path_factory.mktemp("installed")
-    source = folder / "source"
-    ignored = shutil.ignore_patterns(
-        ".venv", ".git", "data", "__pycache__", ".*_cache", "*.egg-info"
-    )
-    shutil.copytree(ROOT, source, ignore=ignored)
     pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "-q"]
-    built = ["wheel", "--no-deps", "--no-build-isolation", "-w", str(folder), str(source)]
-    subprocess.run([*pip, *built], check=True, cwd=folder)
-    (wheel,) = folder.glob("hexhub-*.whl")
+    wheel = build_wheel(tmp_path_factory)
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", folder / "venv"], check=True)
     (packages,) = (folder / "venv").glob("lib/python*/site-packages")
-    (packages / "libraries.pth").write_text(sysconfig.get_path("purelib") + "\n")
+    (packages / "libraries.pth").write_text(f"{Path(click.__file__).parents[1]}\n")
     python = str(folder / "venv" / "bin" / "python")
     into = ["--python", python, "install", "--no-deps", "--no-index", "--force-reinstall"]
     subprocess.run([*pip, *into, str(wheel)], check=True, cwd=folder)
-    shutil.rmtree(source)
     return folder / "venv" / "bin"
 
 

@@ -1,0 +1,182 @@
+"""Runs the production, backup, rotation and offline installation pages verbatim, from a wheel.
+
+Every block runs in a new root shell without settings. Only `pip wheel` uses the package index.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+
+from tests.end_to_end.clean import blocks
+from tests.hexhub.packages import package
+from tests.programs import require
+from tests.support.debian_machine import HOST, debian_machine, require_namespaces
+from tests.support.node import ROOT
+from tests.support.wheel import build_wheel
+
+pytestmark = pytest.mark.release
+
+TARBALL = package("core")
+CA = "/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt"
+# The hub must not try to reach hex.pm. These are the only settings that the pages do not show.
+NO_UPSTREAM = """mkdir -p /etc/hexhub
+printf 'UPSTREAM_ENABLED=false\\nHEXHUB_README_PICTURES=false\\n' > /etc/hexhub/hexhub.env
+chmod 600 /etc/hexhub/hexhub.env
+"""
+
+
+def read_page(name):
+    return (ROOT / "docs/operations" / name).read_text("utf-8")
+
+
+def section(name, heading):
+    return [text for language, text in blocks(read_page(name), heading) if language == "sh"]
+
+
+def whole_page(name):
+    return re.findall(r"^```sh\n(.*?)^```", read_page(name), re.M | re.S)
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    """The wheel, the constraints, and the packages that the offline instructions collect."""
+    require_namespaces()
+    for program in ("caddy", "curl", "dpkg", "systemd-sysusers"):
+        require(program)
+    folder = tmp_path_factory.mktemp("shared")
+    shutil.copy(build_wheel(tmp_path_factory), folder)
+    shutil.copy(ROOT / "constraints.txt", folder)
+    (folder / "core.tar").write_bytes(TARBALL)
+    collect, _ = section("install.md", "## Offline installation")
+    environment = os.environ | {"PATH": "/usr/bin:/bin"}  # Debian's Python, and this user's index
+    subprocess.run(["bash", "-euc", collect], cwd=folder, env=environment, check=True)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def hub(shared, tmp_path_factory):
+    """A machine after the production page, with one private package."""
+    with debian_machine(tmp_path_factory.mktemp("layers"), shared) as machine:
+        index = "[global]\\nno-index = true\\nfind-links = /run/shared/packages\\n"
+        machine.run(f"printf '{index}' > /etc/pip.conf\n{NO_UPSTREAM}")
+        install, *others = whole_page("production.md")
+        machine.installed = machine.run(install)
+        machine.key = machine.installed.stdout.splitlines()[-1]
+        machine.reports = [machine.run(block).stdout for block in others]
+        machine.run(
+            "KEY=$(hexhub key create laptop --user mara)\n"
+            'curl -fsS -H "Authorization: $KEY" -H "Content-Type: application/octet-stream" '
+            "--data-binary @core.tar localhost:4000/api/repos/acme/publish"
+        )
+        yield machine
+
+
+def assert_serves(machine, key, url="localhost:4000"):
+    fetch = f"curl -fsS -H 'Authorization: {key}' {url}/repos/acme/tarballs/core-1.0.0.tar"
+    assert machine.run(f"{fetch} | sha256sum").stdout[:64] == hashlib.sha256(TARBALL).hexdigest()
+
+
+def assert_private_files(machine, *more):
+    folders = " ".join(("/var/lib/hexhub", *more))
+    assert machine.run(f"find {folders} ! -user hexhub").stdout == ""
+    assert machine.run("find /etc/hexhub -type f -perm /o=rwx").stdout == ""
+
+
+def anonymous_status(machine):
+    return machine.run("curl -so /dev/null -w '%{http_code}' localhost:4000/repo/names").stdout
+
+
+def test_production_takes_at_most_ten_commands():
+    (install,) = section("production.md", "## Install")
+    assert len(install.splitlines()) <= 10
+    assert not re.search(r"[;&|]|\$\(", install)
+
+
+def test_production_page(hub):
+    assert f"https://{HOST}/" in hub.installed.stdout  # the link for the password
+    assert "hexhub: target: the systemd service (/var/lib/hexhub)" in hub.installed.stderr
+    certified = f"curl -sfo /dev/null --cacert {CA} https://{HOST}/health/ready"
+    hub.run(f"until {certified}; do sleep 0.2; done")
+    assert_serves(hub, hub.key, f"--cacert {CA} https://{HOST}")
+    assert anonymous_status(hub) in ("401", "403", "404")
+    assert "none are scheduled" not in hub.reports[-1]
+    assert f"URL='https://{HOST}'" in hub.run("hexhub doctor client").stdout
+    hub.run("until ls /var/backups/hexhub/hexhub-*Z.tar.gz; do sleep 0.2; done")
+    verify = "hexhub backup verify /var/backups/hexhub --passphrase-file /etc/hexhub/passphrase"
+    assert "secrets wrapped" in hub.run(verify).stdout
+    assert_private_files(hub, "/var/backups/hexhub")
+
+
+def test_rotation_page(hub):
+    hub.run("install -m 600 /var/lib/hexhub/secret /etc/hexhub/previous-secret")
+    printed = "".join(hub.run(block).text for block in whole_page("secret-rotation.md"))
+    secret = hub.run("cat /var/lib/hexhub/secret").stdout
+    assert secret == hub.run("cat /etc/hexhub/new-secret").stdout
+    assert secret.strip() not in printed + hub.run("cat /run/units/hexhub.log").stdout
+    assert_serves(hub, hub.key)
+    assert_private_files(hub)
+
+
+def test_backup_page(hub):
+    fingerprint = hub.run("hexhub public-key --fingerprint").stdout
+    create, *recover = whole_page("backup.md")
+    hub.run(f"rm -rf /backup\n{create}hexhub org create later --admin mara")
+    outputs = [hub.run(block) for block in recover]
+    assert "warning" not in outputs[0].stderr
+    assert fingerprint in outputs[1].stdout
+    assert "later" not in hub.run("hexhub org list").stdout
+    assert_serves(hub, hub.key)
+    assert anonymous_status(hub) in ("401", "403", "404")
+    hub.run("ls /var/lib/hexhub/replaced-*/cluster")
+    assert_private_files(hub)
+
+
+def test_a_file_that_the_service_cannot_read_is_reported(hub):
+    hub.run("chmod 600 /etc/hexhub/passphrase")
+    refused = hub.try_run("hexhub config check")
+    assert refused.code == 1
+    assert "cannot read /etc/hexhub/passphrase" in refused.stderr
+    hub.run(re.findall("`(.*)`", refused.stderr)[0] + "\nhexhub config check")
+
+
+def test_installing_again_changes_no_setting(hub):
+    before = hub.run("cat /etc/hexhub/*").stdout
+    refused = hub.try_run("hexhub service install --url https://other.example.com")
+    assert (refused.code, "edit /etc/hexhub/hexhub.toml" in refused.stderr) == (5, True)
+    hub.run(f"hexhub service install --no-start --url https://{HOST}")
+    assert hub.run("cat /etc/hexhub/*").stdout == before
+
+
+def test_other_users_cannot_read_the_settings(hub):
+    nobody = "cd /; HOME=/tmp setpriv --reuid=65534 --regid=65534 --clear-groups hexhub"
+    refused = hub.try_run(f"{nobody} user list")
+    assert (refused.code, "sudo" in refused.stderr) == (6, True)
+    assert "sudo" in hub.run(f"{nobody} config show").stderr
+    hub.run(f"{nobody} health ready")
+
+
+def test_offline_installation_and_recovery_on_a_new_machine(hub, shared, tmp_path):
+    """The new machine has other storage settings, and lacks `anonymous_read = false`."""
+    passphrase = "--passphrase-file /etc/hexhub/passphrase"
+    hub.run(f"hexhub backup create hub.tar.gz {passphrase}; cp /etc/hexhub/passphrase .")
+    with debian_machine(tmp_path, shared) as machine:
+        machine.run("printf '[install]\\ncompile = false\\n' > /etc/pip.conf")
+        machine.run(section("install.md", "## Offline installation")[1])
+        machine.run(
+            f"{NO_UPSTREAM}printf 'STORAGE_PATH=/srv/hub/objects\\nPORT=4100\\n' >> /etc/hexhub/hexhub.env\n"
+            "install -m 600 passphrase /etc/hexhub; install -D hub.tar.gz /backup/hub.tar.gz\n"
+            "/opt/hexhub/bin/hexhub service install --no-start\n"
+            "rm -r /var/lib/hexhub /srv/hub /etc/hexhub/hexhub.toml; hexhub config init"
+        )
+        _, *recover = whole_page("backup.md")
+        outputs = [machine.run(block) for block in recover]
+        assert "ANONYMOUS_READ is true, which allows more than false" in outputs[0].stderr
+        assert_serves(machine, hub.key, "localhost:4100")
+        assert_private_files(machine, "/srv/hub/objects")
+        assert machine.run("ls -A /run/home").stdout.split() in ([], [".cache"])
