@@ -1,8 +1,8 @@
 """The HTTP setup of all commands: TLS, proxies and rate limits.
 
 Asynchronous commands use the server's client (`hexhub.outbound`). The synchronous admin connection
-(`remote/connection.py`) applies the same functions. Both request uncompressed bodies, ignore
-`.netrc`, and never send credentials to another origin.
+(`remote/connection.py`) applies the same functions. Both request uncompressed bodies, add no
+credentials of their own, and never send the caller's to another origin.
 """
 
 from __future__ import annotations

@@ -7,7 +7,10 @@ retirements are verified with the repository's public key. Owners and documentat
 from __future__ import annotations
 
 import asyncio
+import base64
 import json
+import netrc
+import os
 import sys
 import time
 import zlib
@@ -117,6 +120,18 @@ def validate_url(url: str, *, key: bool) -> str:
     return url
 
 
+def _netrc_logins() -> dict[str, str]:
+    """Return an Authorization header value for each host in `.netrc`, as mix would send it."""
+    try:
+        hosts = netrc.netrc(os.environ.get("NETRC") or Path.home() / ".netrc").hosts
+    except (OSError, RuntimeError, ValueError, netrc.NetrcParseError):
+        return {}
+    return {
+        host: "Basic " + base64.b64encode(f"{login or account}:{password}".encode()).decode()
+        for host, (login, account, password) in hosts.items()
+    }
+
+
 class SourceClient:
     """Reads a source repository. Raises SourceUnavailable, or Malformed for invalid data."""
 
@@ -124,6 +139,7 @@ class SourceClient:
         self._client = client
         self._patience_s = patience_s
         self._announced_until = 0.0
+        self._logins = {} if place.key else _netrc_logins()
         self._without_docs: dict[str, set[str]] = {}
         self.repository = place.repository
         self.place = place
@@ -259,7 +275,8 @@ class SourceClient:
         self, url: str, size_max: int, *, gzipped: bool = False, accept: str = "*/*"
     ) -> tuple[int, bytes]:
         """Return the final status and body. Retries transient failures and awaits rate limits."""
-        headers = {"Accept": accept} | ({"Authorization": self.place.key} if self.place.key else {})
+        credential = self.place.key or self._logins.get(urlsplit(url).hostname or "")
+        headers = {"Accept": accept} | ({"Authorization": credential} if credential else {})
         failures, attempts, waited_s = 0, 0, 0.0
         while True:
             limited, delay_s = False, None

@@ -294,7 +294,15 @@ async def test_rate_limit_is_awaited_and_a_resumed_run_repeats_no_api_request(sc
     assert scene.source.count("/api/") == 3
 
 
-async def test_netrc_is_ignored_and_an_empty_ca_file_is_refused(scene):
+async def test_netrc_authenticates_an_import_without_a_key(scene):
+    scene.source.add(package("oak"))
+    scene.source.secret = "Basic YTpi"
+    (scene.folder / "netrc").write_text("machine 127.0.0.1 login a password b")
+    assert (await scene.hub(NETRC=str(scene.folder / "netrc")))[0] == 0
+    assert len(scene.rows(Release, "oak")) == 1
+
+
+async def test_a_key_overrides_netrc_and_an_empty_ca_file_is_refused(scene):
     scene.source.add(package("oak"))
     scene.source.secret = "key"
     for name, text in (
