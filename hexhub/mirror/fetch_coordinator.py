@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import ContextVar
 from datetime import datetime
@@ -28,8 +29,10 @@ if TYPE_CHECKING:
 SERVICE = "mirror"
 WAIT_S = 10.0
 REUSED_WAIT_S = 1.0
-"""An idle stream to a replaced host hangs. After this time, the request is repeated on a new stream,
-where it joins the member's running fetch."""
+"""An idle stream to a replaced host hangs. After this time, the request is repeated on a new
+stream, where it joins the member's running fetch."""
+ACTIVE_S = 2.0
+"""A member that replied within this time is only busy, and repeated requests would add load."""
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
 """Prefixes of coordinated paths. Each member fetches other paths directly."""
 
@@ -84,6 +87,7 @@ class FetchCoordinator:
         self._get = get
         self._service = SERVICE if upstream == PUBLIC else f"{SERVICE}/{upstream}"
         self._pool = StreamPool(streams, self._service)
+        self._replied_at: dict[str, float] = {}
         self._closed = False
         streams.serve(self._service, self._serve)
 
@@ -103,11 +107,15 @@ class FetchCoordinator:
                 raise ConnectionResetError  # 0.3.0 closes each stream after one reply
             return _answer.decode(frame)
 
+        loop = asyncio.get_running_loop()
+        is_active = loop.time() - self._replied_at.get(member, -math.inf) < ACTIVE_S
+        reused_wait_s = None if is_active else REUSED_WAIT_S
         try:
             async with asyncio.timeout(WAIT_S):
-                answer = await self._pool.run_exchange(member, exchange, REUSED_WAIT_S)
+                answer = await self._pool.run_exchange(member, exchange, reused_wait_s)
         except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
             return None
+        self._replied_at[member] = loop.time()
         if answer.missing:
             raise NotFound
         return answer.vouched

@@ -22,7 +22,7 @@ from cachetools import LRUCache
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
 from hexhub.formats.checksum import sha256
 from hexhub.mirror.cache_index import CacheIndex
-from hexhub.mirror.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.fetch_coordinator import SERVING_PEER, FetchCoordinator, ValidatedFile
 from hexhub.mirror.rejected_lists import RejectedLists
 from hexhub.mirror.upstream import SMALL, Fetched, Site, Upstream
 from hexhub.schema import CachedFile
@@ -49,6 +49,8 @@ FAILED_FOR = timedelta(seconds=5)
 """How long a failure is cached."""
 STORE_CONCURRENCY = 2
 STORE_DELAY_S = 0.01
+PEER_STORE_CONCURRENCY = 16
+"""A peer waits for the storage write, so that write is neither delayed nor queued behind others."""
 PENDING_STORES_MAX = 100
 """Limit on small files served from memory while their storage write is pending."""
 REMEMBERED_MAX = 20_000
@@ -120,6 +122,7 @@ class FileCache:
         """Paths whose next fetch must download and store the file again."""
         self._rejected = RejectedLists(copies, now)
         self._storing = asyncio.Semaphore(STORE_CONCURRENCY)
+        self._storing_for_peers = asyncio.Semaphore(PEER_STORE_CONCURRENCY)
         self.landing = 0
         """Small files that are being written to storage."""
         self.coordinator: FetchCoordinator | None = None
@@ -394,7 +397,9 @@ class FileCache:
             raise Unreachable("this member cannot reach the upstream")
         async with asyncio.timeout(COLD_WAIT_S):
             await self._copies.wait_until_stored(path)
-            await open_referenced(self._storage, copy.row.checksum)  # storing may have failed
+            # A downloaded file stays in the index only if it was stored.
+            if copy.state != "miss" or self._copies.get(path) != copy.row:
+                await open_referenced(self._storage, copy.row.checksum)
         body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
         return ValidatedFile(copy.row, self.checked_at(copy.row), body)
 
@@ -511,11 +516,12 @@ class FileCache:
             return
         self.landing += 1
         try:
-            # Let pending responses go out before the background write starts.
-            await asyncio.sleep(after_s)
+            for_peer = SERVING_PEER.get()
+            if not for_peer:
+                await asyncio.sleep(after_s)  # let pending responses go out first
             whole, size = _whole(fetched.held), fetched.size
             async with (
-                self._storing,
+                self._storing_for_peers if for_peer else self._storing,
                 self._upstream.spool.take(whole, size, in_memory=size) as spooled,
             ):
                 await self._storage.keep(spooled)

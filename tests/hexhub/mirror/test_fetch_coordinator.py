@@ -217,6 +217,18 @@ async def test_dead_idle_streams_are_replaced_after_the_first_one_hangs(
     cluster.wires.generation += 1
     with monkeypatch.context() as patch:
         patch.setattr("hexhub.mirror.fetch_coordinator.REUSED_WAIT_S", 0.01)
+        patch.setattr("hexhub.mirror.fetch_coordinator.ACTIVE_S", 0)
         assert await member.fetch(paths[0], None) is not None
     assert all(await asyncio.gather(*(member.fetch(path, None) for path in paths)))
     assert cluster.wires.opened["b"] == 6
+
+
+async def test_request_to_a_member_that_just_replied_is_not_repeated(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hexhub.mirror.fetch_coordinator.REUSED_WAIT_S", 0)
+    monkeypatch.setattr("hexhub.mirror.fetch_coordinator.ACTIVE_S", 3600)
+    member = cluster.members["a"]
+    paths = [path for path in PATHS if member.peer_for(path) == "b"]
+    assert all([await member.fetch(path, None) for path in paths])
+    assert (cluster.wires.opened["b"], len(cluster.asked)) == (1, len(paths))
