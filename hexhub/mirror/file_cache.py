@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Literal, TypeAlias, TypeVar
+from typing import Any, Literal, TypeAlias, TypeVar
 
 import structlog
 from cachetools import LRUCache
@@ -111,7 +111,8 @@ class FileCache:
         self.now = now
         self._fetches: dict[str, tuple[asyncio.Future[CachedFile], float]] = {}
         """The running fetches by path, and when they began."""
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._confirming: dict[str, asyncio.Task[bool]] = {}
         self._checked: LRUCache[str, tuple[bytes, datetime]] = LRUCache(REMEMBERED_MAX)
         """Checksum and time of each file's latest validation."""
         self._etags: LRUCache[str, tuple[bytes, str | None]] = LRUCache(REMEMBERED_MAX)
@@ -149,7 +150,6 @@ class FileCache:
         newer_than: datetime | None = None,
         patient: bool = False,
         listed: ValidatedFile | None = None,
-        is_use: bool = True,
     ) -> CacheResult:
         """Return a file, fetching it if needed. `at` is its upstream path, if different.
 
@@ -159,16 +159,15 @@ class FileCache:
         Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
         """
         copy = await self._get(path, kind, at or path, newer_than, patient=patient, listed=listed)
-        if is_use:
-            self.answers[copy.state] += 1
-            self._copies.record_use(path, self.now())
+        self.answers[copy.state] += 1
+        self._copies.record_use(path, self.now())
         return copy
 
     async def look_up(
         self, path: str, kind: CachePolicy, newer_than: datetime | None = None
     ) -> CacheResult:
         """Like a patient `get`, for the hub's own purposes: it counts as no response and no use."""
-        return await self.get(path, kind, newer_than=newer_than, patient=True, is_use=False)
+        return await self._get(path, kind, path, newer_than, patient=True)
 
     async def refresh(
         self,
@@ -253,7 +252,7 @@ class FileCache:
         if self._has_failed(path) is not None:
             return CacheResult(row, "stale", age, failed=True)
         expired = age >= kind.fresh + kind.stale
-        # After a 404, only a revalidation that is awaited can confirm the removal.
+        # After a 404, the file may have been removed, which is worth waiting for.
         if expired and (patient or path in self._absent or not self._upstream.is_slow(kind.site)):
             return await self._revalidated(row, kind, at)
         with suppress(Unavailable):  # too many fetches; the next request tries again
@@ -282,18 +281,41 @@ class FileCache:
     ) -> CacheResult:
         if self._has_failed(row.path) is not None:
             return CacheResult(row, "stale", self.age(row), failed=True)
+        wait_s = wait_s or self._upstream.settings.wait_s
         try:
             fetch = self._start_fetch(row.path, kind, at, FETCHES_MAX // 2, peer_max_age)
-            new = await _wait_for(fetch, wait_s or self._upstream.settings.wait_s)
+            new = await _wait_for(fetch, wait_s)
         except NotFound:
             # Object stores report permission errors the same way, so a removal needs confirmation.
-            if kind.removed is not None and await kind.removed(row):
-                raise
+            if kind.removed is not None:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(2 * wait_s):  # for each of the two lists
+                        if await asyncio.shield(self._confirm_removal(row, kind.removed)):
+                            raise
             unconfirmed = kind.removed is not None or kind.is_list
             return CacheResult(row, "stale", self.age(row), failed=unconfirmed)
         except (TimeoutError, Unavailable, BadUpstreamResponse):
             return CacheResult(row, "stale", self.age(row), failed=True)
         return CacheResult(new, "revalidated", self.age(new))
+
+    def _confirm_removal(self, row: CachedFile, removed: Removed) -> asyncio.Task[bool]:
+        """The running check of a 404, or a new one. It outlasts clients of a slow upstream."""
+
+        async def confirm() -> bool:
+            try:
+                return await removed(row)
+            finally:
+                del self._confirming[row.path]
+
+        if row.path not in self._confirming:
+            self._confirming[row.path] = self._spawn(confirm())
+        return self._confirming[row.path]
+
+    def _spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
 
     def _start_fetch(
         self,
@@ -311,9 +333,7 @@ class FileCache:
             loop = asyncio.get_running_loop()
             outcome: asyncio.Future[CachedFile] = loop.create_future()
             fetch = self._fetches[path] = (outcome, loop.time())
-            task = loop.create_task(self._run(path, kind, at, outcome, peer_max_age))
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
+            self._spawn(self._run(path, kind, at, outcome, peer_max_age))
         return fetch
 
     async def _run(
@@ -336,6 +356,7 @@ class FileCache:
             self._fetches.pop(path, None)
             outcome.set_result(row)
 
+        old = None
         try:
             old = self._copies.get(path)
             lost = old is not None and self._is_lost(old)
@@ -358,6 +379,8 @@ class FileCache:
             self._fetches.pop(path, None)
             outcome.set_exception(error)
             outcome.exception()  # mark as retrieved, since no client may be waiting
+            if isinstance(error, NotFound) and old is not None and kind.removed is not None:
+                self._confirm_removal(old, kind.removed)
 
     async def _fetch_via_peer(
         self, path: str, kind: CachePolicy, max_age: timedelta

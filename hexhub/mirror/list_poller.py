@@ -9,18 +9,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 import structlog
 from cachetools import LRUCache
 
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unreachable
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.mirror import list_agreement
 from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.list_agreement import Agreement
-from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.signed_lists import SignedLists
 from hexhub.task_runner import Task, describe
 
@@ -44,19 +42,12 @@ AGREEMENTS_MAX = 30_000
 PACKAGES = "packages/"
 
 
-@dataclass(frozen=True, slots=True)
-class _Polled:
-    names: ListEntries
-    versions: ListEntries
-    as_of: datetime
-
-
 class ListPoller:
     def __init__(self, upstream: Upstream, files: VerifiedFiles) -> None:
         self._upstream = upstream
         self._files = files
         self._now = files.cache.now
-        self._polled: _Polled | None = None
+        self._polled: SignedLists | None = None
         self._agreements: LRUCache[str, tuple[int, Agreement]] = LRUCache(AGREEMENTS_MAX)
         self._served: set[str] = set()
         self._used_at: datetime | None = None
@@ -111,7 +102,7 @@ class ListPoller:
         if polled is None or not self.is_current:
             return None
         try:
-            listed = SignedLists(polled.names, polled.versions, polled.as_of).package(name)
+            listed = polled.package(name)
             agreement = list_agreement.compare(package, listed, row.fetched_at)
         except BadUpstreamResponse:
             agreement = list_agreement.DIFFERS
@@ -160,15 +151,14 @@ class ListPoller:
         return any(used is not None and now - used < IDLE_AFTER for used in uses)
 
     async def _update(self) -> None:
-        # `names` comes first, because it confirms the removals in `versions`.
-        names, names_at = await self._fetch("names")
-        versions, versions_at = await self._fetch("versions")
+        lists = await self._files.lists(SHARED_FOR)
+        names, versions = lists.names, lists.versions
         old, changed = self._polled, set[str]()
         if old is not None and (old.names is not names or old.versions is not versions):
             changed = await self._files.on_thread(
                 lambda: names.changed_since(old.names) | versions.changed_since(old.versions)
             )
-        self._polled = _Polled(names, versions, min(names_at, versions_at))
+        self._polled = lists
         for name in changed:
             self._files.index.invalidate(PACKAGES + name)
         self.on_confirmed(self._polled.as_of)
@@ -179,13 +169,3 @@ class ListPoller:
                 "upstream lists are available again", upstream=self._upstream.name
             )
         self._failing = False
-
-    async def _fetch(self, path: str) -> tuple[ListEntries, datetime]:
-        cache = self._files.cache
-        copy, entries = await cache.read(
-            lambda: cache.refresh(path, self._files.listing, SHARED_FOR),
-            lambda copy: self._files.read_list(copy.row),
-        )
-        if copy.state == "stale":
-            raise Unreachable(f"{path} could not be revalidated")
-        return entries, self._now() - self._files.cache.age(copy.row)

@@ -5,12 +5,12 @@ The lists are split on the mirror's thread. An entry is decoded only when it is 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
 from hexhub.errors import BadUpstreamResponse, Malformed
 from hexhub.formats import registry as wire
+from hexhub.mirror.list_entries import ListEntries
 from hexhub.schema import PUBLIC
 
 
@@ -28,12 +28,10 @@ class ListedPackage:
 class SignedLists:
     """The encoded entries of both lists, by package name."""
 
-    names: Mapping[str, bytes]
-    versions: Mapping[str, bytes]
+    names: ListEntries
+    versions: ListEntries
     as_of: datetime
     """When the upstream last confirmed the older of the two lists."""
-    failed: bool = False
-    """Whether a list has expired and its revalidation failed."""
 
     def package(self, name: str) -> ListedPackage | None:
         """Return a package's entries, or None if neither list has it.

@@ -145,6 +145,8 @@ class Upstream:
         """One per site, so that the API's rate limit cannot stop downloads."""
         self.circuit = self.circuits["repo"]
         """The breaker that health checks and metrics report."""
+        self.list_circuit = Circuit(now)
+        """For `names` and `versions`, so that failing polls cannot stop downloads either."""
         self._latencies: dict[Site, Latency] = {site: Latency(now) for site in get_args(Site)}
         self.results: Counter[str] = Counter()
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
@@ -201,6 +203,7 @@ class Upstream:
         if etag is not None:
             headers["If-None-Match"] = etag
         began = time.monotonic()
+        circuit = self._circuit(site, path)
         attempt = 0
         while True:
             try:
@@ -213,19 +216,24 @@ class Upstream:
                 pause = self._pause(attempt, failed, time.monotonic() - began)
                 if pause is None:
                     if failed.connecting or failed.after_s is not None:
-                        self.circuits[site].open(str(failed), failed.after_s)
+                        circuit.open(str(failed), failed.after_s)
                     raise Unreachable(
                         f"the upstream cannot be reached: {failed}",
-                        self.circuits[site].retry_after_s(
-                            failed.after_s or self.settings.retry_delay_s
-                        ),
+                        circuit.retry_after_s(failed.after_s or self.settings.retry_delay_s),
                     ) from None
             attempt += 1
             await asyncio.sleep(pause)
 
+    def _circuit(self, site: Site, path: str) -> Circuit:
+        is_list = site == "repo" and path in ("names", "versions")
+        return self.list_circuit if is_list else self.circuits[site]
+
     async def probe(self) -> None:
         """Close the circuit breaker of each site that responds again, without waiting for a client."""
-        await asyncio.gather(*(self._probe(*each) for each in self.circuits.items()))
+        await asyncio.gather(
+            self._probe("repo", self.list_circuit),
+            *(self._probe(*each) for each in self.circuits.items()),
+        )
 
     async def _probe(self, site: Site, circuit: Circuit) -> None:
         if self.settings.offline or not circuit.needs_probe:
@@ -277,22 +285,23 @@ class Upstream:
 
         Returns the response body, valid until the stack closes, or None if it is unchanged.
         """
-        self.circuits[site].enter()
+        circuit = self._circuit(site, path)
+        circuit.enter()
         try:
             with tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}):
                 headers = headers | tracing.external_context_headers()
                 result = await self._request(site, path, stack, size_max, headers)
         except _Failed as failed:
-            self.circuits[site].failed(str(failed))
+            circuit.failed(str(failed))
             raise
         except (NotFound, BadUpstreamResponse) as error:
             self.results["missing" if isinstance(error, NotFound) else "wrong"] += 1
-            self.circuits[site].succeeded()
+            circuit.succeeded()
             raise
         except BaseException:
-            self.circuits[site].abandoned()
+            circuit.abandoned()
             raise
-        self.circuits[site].succeeded()
+        circuit.succeeded()
         self.results["not_modified" if result is None else "ok"] += 1
         return result
 

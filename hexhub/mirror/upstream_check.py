@@ -45,7 +45,7 @@ async def run_checks(mirror: Mirror, store: Store) -> list[CheckResult]:
     The first request bypasses an open circuit. The package is chosen from the upstream's own list,
     excluding withheld names.
     """
-    for circuit in mirror.upstream.circuits.values():
+    for circuit in (mirror.upstream.list_circuit, *mirror.upstream.circuits.values()):
         circuit.try_now()
     names: list[str] = []
 

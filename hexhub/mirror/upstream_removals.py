@@ -19,7 +19,7 @@ import structlog
 
 from cluster import ClusterError
 from hexhub.domain.operations import cached_files
-from hexhub.errors import HubError, Unreachable
+from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.schema import CachedFile, UpstreamRemoval
 
@@ -223,10 +223,7 @@ class UpstreamRemovals:
 
         Raises HubError if the lists are unavailable or disagree, which means that one is stale.
         """
-        lists = await self._files.lists(self._mirrored.now() - LIST_MAX_AGE)
-        if lists.failed:
-            raise Unreachable("the upstream's lists could not be revalidated")
-        listed = lists.package(name)
+        listed = (await self._files.lists(LIST_MAX_AGE)).package(name)
         return listed.versions if listed else frozenset()
 
 

@@ -18,7 +18,7 @@ import msgspec
 from cachetools import LRUCache
 
 from hexhub.derived.single_flight import SingleFlight
-from hexhub.errors import BadUpstreamResponse, HubError
+from hexhub.errors import BadUpstreamResponse, HubError, Unreachable
 from hexhub.formats import registry as wire
 from hexhub.formats.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.tarball import TARBALL_SIZE_MAX
@@ -227,12 +227,25 @@ class VerifiedFiles:
     def _remember(self, checksum: bytes, package: wire.RegistryPackage) -> None:
         self._decoded[checksum] = package
 
-    async def lists(self, newer_than: datetime | None = None) -> SignedLists:
-        """Return both lists, fetched or revalidated as needed. Raises the errors of `FileCache.get`."""
-        names, named = await self.entries("names", newer_than, is_use=False)
-        versions, listed = await self.entries("versions", newer_than, is_use=False)
-        as_of = min(self.cache.checked_at(names.row), self.cache.checked_at(versions.row))
-        return SignedLists(named, listed, as_of, names.failed or versions.failed)
+    async def lists(self, max_age: timedelta) -> SignedLists:
+        """Return both lists, revalidated unless that happened within `max_age`.
+
+        This waits even for a slow upstream, and is not a use, which would keep polling active.
+        Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
+        """
+        # `names` comes first, because it confirms the removals in `versions`.
+        names, names_at = await self._revalidate_list("names", max_age)
+        versions, versions_at = await self._revalidate_list("versions", max_age)
+        return SignedLists(names, versions, min(names_at, versions_at))
+
+    async def _revalidate_list(self, path: str, max_age: timedelta) -> tuple[ListEntries, datetime]:
+        copy, entries = await self.cache.read(
+            lambda: self.cache.refresh(path, self.listing, max_age),
+            lambda copy: self.read_list(copy.row),
+        )
+        if copy.state == "stale":
+            raise Unreachable(f"{path} could not be revalidated")
+        return entries, self.cache.now() - self.cache.age(copy.row)
 
     async def cached_lists(self) -> SignedLists | None:
         """Return both lists without an upstream request; None if one is not cached or readable."""
@@ -246,21 +259,11 @@ class VerifiedFiles:
             return None
 
     async def entries(
-        self,
-        path: str,
-        newer_than: datetime | None = None,
-        *,
-        patient: bool = True,
-        is_use: bool = True,
+        self, path: str, newer_than: datetime | None = None, *, patient: bool = True
     ) -> tuple[CacheResult, ListEntries]:
-        """Return `names` or `versions` and its encoded entries by package.
-
-        The hub's own lookups pass `is_use=False`, because a use keeps polling active.
-        """
+        """Return `names` or `versions` and its encoded entries by package."""
         return await self.cache.read(
-            lambda: self.cache.get(
-                path, self.listing, newer_than=newer_than, patient=patient, is_use=is_use
-            ),
+            lambda: self.cache.get(path, self.listing, newer_than=newer_than, patient=patient),
             lambda copy: self.read_list(copy.row),
         )
 

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from hexhub.errors import Unavailable
 from hexhub.formats import registry as wire, signing_key
 from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.mirror import Mirror
@@ -305,3 +306,25 @@ async def test_rejected_list_is_not_downloaded_on_every_poll(polled):
     await polled.publish("pine", "1.2.0")
     assert await statuses_of_polls(2, seconds=30) == [200, 304]
     assert poller.is_current
+
+
+@pytest.mark.parametrize(("status", "retry_after"), [("500", None), ("429", "300")])
+async def test_failing_polls_do_not_stop_downloads(polled, status, retry_after):
+    between = polled.between
+    between.fault, between.only, between.retry_after = status, "names", retry_after
+    for _ in range(2):
+        await poll(polled, seconds=30)
+    assert mirror_of(polled).upstream.circuit.state == "closed"
+    assert (await polled.get("/packages/oak")).status == 200
+
+
+async def test_changed_package_is_served_while_it_cannot_be_stored(polled, monkeypatch):
+    async def refuse(spooled):
+        raise Unavailable("the disk is read-only")
+
+    monkeypatch.setattr(polled.hub.hub.storage, "keep", refuse)
+    await polled.publish("pine", "1.1.0")
+    await poll(polled, minutes=3)
+    for _ in range(3):
+        assert (await polled.get(PINE)).body == await theirs(polled)
+        await poll(polled, seconds=1)

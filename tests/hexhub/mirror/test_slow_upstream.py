@@ -2,14 +2,17 @@
 
 import asyncio
 from collections import Counter
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
 from hexhub.mirror import verification
 from hexhub.mirror.connection_slots import ConnectionSlots
+from hexhub.mirror.release_status import State
 from hexhub.repositories import signing
 from tests.hexhub import hubs
+from tests.hexhub.mirror.test_upstream_removals import Staff
 from tests.hexhub.mirrors import mirror_settings, mirroring
 
 NAMES = [f"p{number}" for number in range(6)]
@@ -117,3 +120,24 @@ async def test_concurrent_requests_after_a_restart_share_their_work(
         assert {response.status for response in await requests} == {200}
         assert (calls["open"], calls["sign"]) == (1, 1)
         assert calls["verify_signature"] <= 2  # to decode the package, and to sign its payload
+
+
+@pytest.mark.parametrize("version", [None, "1.0.1"])
+async def test_removal_takes_effect_although_every_response_outlasts_the_client_wait(
+    tmp_path, upstream_keys, version
+):
+    async with mirroring(tmp_path, upstream_keys, hexhub_upstream_polling="false") as pair:
+        mirror = pair.hub.hub.mirror
+        for name, each in (("pine", "1.0.0"), ("pine", "1.0.1"), ("oak", "1.0.0")):
+            await pair.publish(name, each)
+        pair.hub.clock.ahead = timedelta(days=3)
+        for path in ("/names", "/versions", "/packages/pine"):
+            assert (await pair.get(path)).status == 200
+        await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+        await Staff(pair).remove("pine", version)
+        pair.hub.clock.ahead += timedelta(hours=1)
+        mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=0.001))
+        pair.between.latency_s = 0.05
+        await pair.get("/packages/pine")
+        await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+        assert (await mirror.releases.cached("pine", "1.0.1")).state is State.REMOVED

@@ -82,7 +82,7 @@ async def both(tmp_path, upstream_keys):
         try:
             for mirror in (public, vendor):
                 await mirror.tarball("pine", "1.0.0")
-                await mirror.verified.lists()
+                await mirror.verified.lists(timedelta())
             mirrors = Mirrors(node, upstream, public, vendor)
             await mirrors.flush()
             yield mirrors
