@@ -13,12 +13,19 @@ import contextlib
 import ipaddress
 import socket
 import ssl
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from aiohttp import ClientResponse, ClientSession, ClientTimeout, DummyCookieJar, TCPConnector
+from aiohttp import (
+    ClientHttpProxyError,
+    ClientResponse,
+    ClientSession,
+    ClientTimeout,
+    DummyCookieJar,
+    TCPConnector,
+)
 from aiohttp.abc import AbstractResolver, ResolveResult
 from aiohttp.resolver import ThreadedResolver
 from cachetools import LRUCache
@@ -149,15 +156,17 @@ class Client:
         url, headers = URL(url), headers or {}
         for _ in range(redirects + 1):
             session, proxy = await self._route(url)
-            async with session.request(
-                method,
-                url,
-                headers=headers,
-                allow_redirects=False,
-                proxy=proxy,
-                ssl=self._tls or True,
-                **options,
-            ) as response:
+            with _hiding_proxy_credentials():
+                response = await session.request(
+                    method,
+                    url,
+                    headers=headers,
+                    allow_redirects=False,
+                    proxy=proxy,
+                    ssl=self._tls or True,
+                    **options,
+                )
+            async with response:
                 location = response.headers.get("Location")
                 if not redirects or response.status not in REDIRECTS or location is None:
                     yield response
@@ -173,6 +182,7 @@ class Client:
         self._check(url)
         proxy = None if self._proxy_https_only and url.scheme != "https" else self._proxy(url)
         if proxy is not None:
+            _check_proxy_url(proxy)
             await self._check_resolved(url)
         if self._tls is None and (url.scheme == "https" or proxy is not None):
             async with self._loading_tls:
@@ -230,6 +240,27 @@ class Client:
         """Close the outbound HTTP connections."""
         for session in self._sessions.values():
             await session.close()
+
+
+def _check_proxy_url(proxy: str) -> None:
+    """Raise ValueError without quoting the URL, as aiohttp would. It may contain a password."""
+    with contextlib.suppress(ValueError):
+        if URL(proxy).host:
+            return
+    raise ValueError("the proxy's URL is invalid; check HTTPS_PROXY, HTTP_PROXY and ALL_PROXY")
+
+
+@contextlib.contextmanager
+def _hiding_proxy_credentials() -> Iterator[None]:
+    """Remove the password from a proxy's refusal, whose text reaches logs and clients."""
+    try:
+        yield
+    except ClientHttpProxyError as error:
+        info = error.request_info
+        headers = info.headers.copy()
+        headers.clear()
+        info = info._replace(headers=type(info.headers)(headers), real_url=info.real_url.origin())
+        raise ClientHttpProxyError(info, (), status=error.status, message=error.message) from None
 
 
 def retry_after_s(response: ClientResponse, now: datetime) -> float | None:

@@ -108,3 +108,23 @@ def test_only_the_trust_store_builds_client_contexts():
     sources = Path(hexhub.__file__).parent.rglob("*.py")
     found = [path.name for path in sources if "create_default_context" in path.read_text("utf-8")]
     assert found == ["trust_store.py"]
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1:{port}", "127.0.0.1:x", ""])
+async def test_proxy_errors_do_not_contain_the_password(client, monkeypatch, host):
+    requests = []
+
+    async def refuse(reader, writer):
+        requests.append(await reader.readuntil(b"\r\n\r\n"))
+        writer.write(b"HTTP/1.1 407 No\r\nContent-Length: 0\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(refuse, "127.0.0.1", 0) as proxy:
+        address = host.format(port=proxy.sockets[0].getsockname()[1])
+        monkeypatch.setenv("HTTPS_PROXY", f"http://user:secret@{address}")
+        with pytest.raises((ClientHttpProxyError, ValueError)) as raised:
+            await client().get("https://localhost:1/", 10)
+    encoded = "dXNlcjpzZWNyZXQ="
+    assert [encoded.encode() in each for each in requests] == [True] * ("port" in host)
+    text = f"{raised.value} {raised.value!r}"
+    assert ("secret" in text, encoded in text) == (False, False)
