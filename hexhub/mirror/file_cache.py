@@ -34,7 +34,7 @@ T = TypeVar("T")
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
 Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[None]]
 """Verifies a fetched file, given the cached one. Raises BadUpstreamResponse."""
-Removed: TypeAlias = Callable[[CachedFile], Awaitable[bool]]
+Removed: TypeAlias = Callable[[CachedFile, NotFound], Awaitable[bool]]
 """Confirms that the upstream removed a missing file and, if so, evicts related files."""
 
 COLD_WAIT_S = 12.0
@@ -285,12 +285,12 @@ class FileCache:
         try:
             fetch = self._start_fetch(row.path, kind, at, FETCHES_MAX // 2, peer_max_age)
             new = await _wait_for(fetch, wait_s)
-        except NotFound:
+        except NotFound as error:
             # Object stores report permission errors the same way, so a removal needs confirmation.
             if kind.removed is not None:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(2 * wait_s):  # for each of the two lists
-                        if await asyncio.shield(self._confirm_removal(row, kind.removed)):
+                        if await asyncio.shield(self._confirm_removal(row, kind.removed, error)):
                             raise
             unconfirmed = kind.removed is not None or kind.is_list
             return CacheResult(row, "stale", self.age(row), failed=unconfirmed)
@@ -298,12 +298,14 @@ class FileCache:
             return CacheResult(row, "stale", self.age(row), failed=True)
         return CacheResult(new, "revalidated", self.age(new))
 
-    def _confirm_removal(self, row: CachedFile, removed: Removed) -> asyncio.Task[bool]:
+    def _confirm_removal(
+        self, row: CachedFile, removed: Removed, error: NotFound
+    ) -> asyncio.Task[bool]:
         """The running check of a 404, or a new one. It outlasts clients of a slow upstream."""
 
         async def confirm() -> bool:
             try:
-                return await removed(row)
+                return await removed(row, error)
             finally:
                 del self._confirming[row.path]
 
@@ -380,7 +382,7 @@ class FileCache:
             outcome.set_exception(error)
             outcome.exception()  # mark as retrieved, since no client may be waiting
             if isinstance(error, NotFound) and old is not None and kind.removed is not None:
-                self._confirm_removal(old, kind.removed)
+                self._confirm_removal(old, kind.removed, error)
 
     async def _fetch_via_peer(
         self, path: str, kind: CachePolicy, max_age: timedelta
@@ -391,7 +393,7 @@ class FileCache:
         if self._copies.get(path) is None:
             vouched = await self.coordinator.fetch(path, None)
         else:
-            with self._upstream.measure(kind.site) as responded:
+            with self._upstream.measure(kind.site, path) as responded:
                 vouched = await self.coordinator.fetch(path, self.now() - max_age)
                 if vouched is not None:
                     responded()
@@ -436,9 +438,16 @@ class FileCache:
         lost: bool,
     ) -> CachedFile:
         old = self._copies.get(path)
+        served = False
+
+        def serve_early(row: CachedFile) -> None:
+            nonlocal served
+            assert settle is not None
+            served = True
+            settle(row)
 
         async def take(fetched: Fetched) -> CachedFile:
-            early = settle if kind.early else None
+            early = serve_early if kind.early and settle is not None else None
             if lost and old is not None and old.checksum == fetched.checksum:
                 await self._store_again(old, fetched, early)
                 return old
@@ -474,7 +483,9 @@ class FileCache:
             self._absent[path] = self.now() + kind.absent
             raise
         except HubError as error:
-            self._note_failure(path, error)
+            # A cached failure would make clients receive the previous file, which is outdated.
+            if not served:
+                self._note_failure(path, error)
             raise
         row = new if new is not None else old
         assert row is not None

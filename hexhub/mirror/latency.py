@@ -20,6 +20,8 @@ class Latency:
         self._now = now
         self._slow_requests = 0
         self._last_slow = now()
+        self.needs_probe = False
+        """Whether a list was slow. Only another request shows whether other files are slow too."""
 
     @property
     def slow(self) -> bool:
@@ -27,7 +29,7 @@ class Latency:
         return self._slow_requests >= SLOW_REQUESTS and self._now() - self._last_slow < SLOW_FOR
 
     @contextmanager
-    def measure(self, threshold_s: float) -> Iterator[Callable[[], None]]:
+    def measure(self, threshold_s: float, *, is_list: bool = False) -> Iterator[Callable[[], None]]:
         """Time a request. Call the yielded function when the upstream has responded."""
         late = False
 
@@ -36,6 +38,7 @@ class Latency:
             late = True
             self._slow_requests += 1
             self._last_slow = self._now()
+            self.needs_probe = self.needs_probe or is_list
 
         def responded() -> None:
             timer.cancel()

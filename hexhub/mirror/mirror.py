@@ -48,6 +48,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 UPKEEP_EVERY_S = 60.0
+PROBE_EVERY_S = 3.0
 NAMES: tuple[type[Record], ...] = (Package, FormerName, ReservedName, AllowedName)
 """Tables that determine which names are withheld."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
@@ -293,6 +294,7 @@ class Mirror:
         interval_s = UPKEEP_EVERY_S * random.uniform(0.8, 1.2)  # members do not run in step
         tasks = [
             Task("mirror_survey", self._survey, interval_s, initial_delay_s=0),
+            Task("upstream_probe", self.upstream.probe, PROBE_EVERY_S),
             self.poller.task(),
             self.refresher.task(),
             Task("mirror_quota", self._enforce_quota, interval_s),

@@ -116,6 +116,8 @@ class ReleaseStatuses:
         except (HubError, TimeoutError):
             pass
         found = self.known(name, version, package)
+        if found.state is State.PRESENT and self._removals.is_disputed(name, version):
+            return ReleaseStatus(State.UNDETERMINED, None, package)
         if found.state is State.UNDETERMINED and absent_at is not None:
             # Another member may have fetched the entry and recorded a removal just now.
             with suppress(ClusterError, TimeoutError):

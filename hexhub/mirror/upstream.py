@@ -174,9 +174,10 @@ class Upstream:
         """Whether a site's latest requests took more than half of `wait_s`."""
         return self._latencies[site].slow
 
-    def measure(self, site: Site) -> AbstractContextManager[Callable[[], None]]:
+    def measure(self, site: Site, path: str) -> AbstractContextManager[Callable[[], None]]:
         """Time a request for `is_slow`. Call the yielded function when it has a response."""
-        return self._latencies[site].measure(max(self.settings.wait_s / 2, SLOW_MIN_S))
+        threshold_s = max(self.settings.wait_s / 2, SLOW_MIN_S)
+        return self._latencies[site].measure(threshold_s, is_list=_is_list(site, path))
 
     async def fetch(
         self,
@@ -225,19 +226,24 @@ class Upstream:
             await asyncio.sleep(pause)
 
     def _circuit(self, site: Site, path: str) -> Circuit:
-        is_list = site == "repo" and path in ("names", "versions")
-        return self.list_circuit if is_list else self.circuits[site]
+        return self.list_circuit if _is_list(site, path) else self.circuits[site]
 
     async def probe(self) -> None:
-        """Close the circuit breaker of each site that responds again, without waiting for a client."""
+        """Close the circuit breaker of each site that responds again, without waiting for a client.
+
+        After a slow list, this also tests whether the rest of the repository is slow.
+        """
         await asyncio.gather(
             self._probe("repo", self.list_circuit),
             *(self._probe(*each) for each in self.circuits.items()),
         )
 
     async def _probe(self, site: Site, circuit: Circuit) -> None:
-        if self.settings.offline or not circuit.needs_probe:
+        latency = self._latencies[site]
+        is_doubted = latency.needs_probe and circuit is self.circuit and circuit.state == "closed"
+        if self.settings.offline or not (circuit.needs_probe or is_doubted):
             return
+        latency.needs_probe = False
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_S), AsyncExitStack() as stack:
                 await self._request(site, PROBE_PATHS[site], stack, SMALL, {})
@@ -329,7 +335,7 @@ class Upstream:
             ),
         )
         try:
-            with self.measure(site) as responded:
+            with self.measure(site, path) as responded:
                 async with request as response:
                     responded()
                     if response.status == 304 and "If-None-Match" in headers:
@@ -383,6 +389,10 @@ class Upstream:
     async def close(self) -> None:
         """Close the outbound HTTP connections."""
         await self._client.close()
+
+
+def _is_list(site: Site, path: str) -> bool:
+    return site == "repo" and path in ("names", "versions")
 
 
 async def _pieces(response: ClientResponse, first: bytes) -> AsyncIterator[bytes]:

@@ -16,11 +16,13 @@ from typing import TYPE_CHECKING
 
 import msgspec
 import structlog
+from cachetools import LRUCache
 
 from cluster import ClusterError
 from hexhub.domain.operations import cached_files
-from hexhub.errors import HubError
+from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire
+from hexhub.mirror.upstream import AccessDenied
 from hexhub.schema import CachedFile, UpstreamRemoval
 
 if TYPE_CHECKING:
@@ -31,6 +33,7 @@ LIST_MAX_AGE = timedelta(seconds=5)
 WRITE_WAIT_S = 1.0
 """How long a fetch waits for a removal to be replicated. A background task retries the write."""
 BATCH_MAX = 200
+DISPUTES_MAX = 20_000
 
 
 class UpstreamRemovals:
@@ -42,6 +45,9 @@ class UpstreamRemovals:
         self.upstream = upstream
         self._pending: dict[tuple[str, str], UpstreamRemoval] = {}
         """Records that are in effect on this node, but not written yet."""
+        self._disputes: LRUCache[str, tuple[datetime, Set[str]]] = LRUCache(DISPUTES_MAX)
+        """For packages that the upstream contradicted: the cached entry's validation time, and the
+        versions that the upstream's response or its lists still have."""
 
     def get(self, name: str, version: str) -> UpstreamRemoval | None:
         """Return the record of a removal. `ReleaseStatuses` decides whether it still applies."""
@@ -69,10 +75,29 @@ class UpstreamRemovals:
             upstream=self.upstream, package=name, version=version, confirmed_at=at
         )
 
+    def is_disputed(self, name: str, version: str) -> bool:
+        """Whether the upstream stopped serving a cached release, and no list has settled why."""
+        row, dispute = self._copies.get(f"packages/{name}"), self._disputes.get(name)
+        if row is None or dispute is None:
+            return False
+        return self._mirrored.checked_at(row) <= dispute[0] and version not in dispute[1]
+
+    async def _dispute(self, name: str, served: Set[str]) -> Set[str]:
+        """Note that the upstream serves only these versions, and return those that it lists."""
+        row = self._copies.get(f"packages/{name}")
+        if row is None:
+            return await self._listed(name)
+        checked_at = self._mirrored.checked_at(row)
+        self._disputes[name] = (checked_at, served)
+        listed = await self._listed(name)
+        self._disputes[name] = (checked_at, served | listed)
+        return listed
+
     async def confirm(self, package: wire.RegistryPackage) -> bool:
         """Whether the signed lists contain exactly the releases of this registry entry."""
         try:
-            return await self._listed(package.name) == versions_of(package)
+            served = versions_of(package)
+            return await self._dispute(package.name, served) == served
         except HubError:
             return False
 
@@ -187,14 +212,16 @@ class UpstreamRemovals:
         if row is not None and row.removed_at is not None:
             self._copies.put(msgspec.structs.replace(row, removed_at=None))
 
-    async def evict_if_removed(self, row: CachedFile) -> bool:
+    async def evict_if_removed(self, row: CachedFile, error: NotFound) -> bool:
         """Whether the signed lists confirm an upstream 404 for a package or API response.
 
         If so, evict the file. If the whole package was removed, evict its registry entry too.
         """
         name, _, rest = row.path.removeprefix("api/").removeprefix("packages/").partition("/")
         try:
-            listed = await self._listed(name)
+            # A web filter sends 403 for everything, which is an outage and disputes nothing.
+            disputes = row.path.startswith("packages/") and not isinstance(error, AccessDenied)
+            listed = await (self._dispute(name, frozenset()) if disputes else self._listed(name))
         except HubError:
             return False
         kind, _, about = rest.partition("/")

@@ -64,6 +64,8 @@ class VerifiedFiles:
         self._repository = mirrored.upstream_name
         self._executor = ThreadPoolExecutor(1, "mirror")
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
+        self._downloaded: LRUCache[str, bytes] = LRUCache(DECODED_MAX)
+        """The checksum of each package's latest verified download."""
         self._lists: dict[str, tuple[bytes, ListEntries]] = {}
         self._reading = SingleFlight[bytes]()
         self._decoding = SingleFlight[wire.RegistryPackage]()
@@ -127,6 +129,7 @@ class VerifiedFiles:
                     raise
             await self.removals.record_changes(old, before, new)
         self._remember(fetched.checksum, new)
+        self._downloaded[name] = fetched.checksum
 
     async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         before = listed = None
@@ -159,7 +162,10 @@ class VerifiedFiles:
         name, _, rest = path.removeprefix("tarballs/").partition("-")
         row = self.index.get(f"packages/{name}")
         package = await self.read_package(row) if row is not None else None
-        wanted = checksum_of(package, rest.removesuffix(".tar"))
+        # While storage fails, clients receive entries that are not in the index.
+        downloaded = self._decoded.get(self._downloaded.get(name, b""))
+        version = rest.removesuffix(".tar")
+        wanted = checksum_of(package, version) or checksum_of(downloaded, version)
         if wanted is None:
             raise BadUpstreamResponse(f"{path}: there is no signed checksum for it")
         if fetched.checksum != wanted:

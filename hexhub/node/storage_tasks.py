@@ -48,5 +48,3 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
             replica_objects.remove_former_cache, hub.node, hub.storage, hub.files.spool, folder
         )
         yield Task("replica_cleanup", cleanup, None, retry_s=SCAN_RETRY_S)
-    if hub.mirror is not None:
-        yield Task("upstream_probe", hub.mirror.upstream.probe, PROBE_INTERVAL_S)

@@ -323,8 +323,11 @@ async def test_changed_package_is_served_while_it_cannot_be_stored(polled, monke
         raise Unavailable("the disk is read-only")
 
     monkeypatch.setattr(polled.hub.hub.storage, "keep", refuse)
-    await polled.publish("pine", "1.1.0")
+    polled.upstream.clock.ahead = polled.hub.clock.ahead
+    body = await polled.publish("pine", "1.1.0")
     await poll(polled, minutes=3)
     for _ in range(3):
         assert (await polled.get(PINE)).body == await theirs(polled)
+        await poll(polled, seconds=1)
+        assert (await polled.get("/tarballs/pine-1.1.0.tar")).body == body
         await poll(polled, seconds=1)

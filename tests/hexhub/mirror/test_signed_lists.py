@@ -5,7 +5,8 @@ from datetime import UTC, datetime
 import pytest
 
 from hexhub.errors import BadUpstreamResponse
-from hexhub.formats import registry as wire, registry_chunks
+from hexhub.formats import registry as wire
+from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.signed_lists import ListedPackage, SignedLists
 
 AT = datetime(2026, 1, 1, tzinfo=UTC)
@@ -13,8 +14,8 @@ AT = datetime(2026, 1, 1, tzinfo=UTC)
 
 def lists(names, versions):
     return SignedLists(
-        registry_chunks.split(wire.encode_names("hexpm", names))[1],
-        registry_chunks.split(wire.encode_versions("hexpm", versions))[1],
+        ListEntries(wire.encode_names("hexpm", names)),
+        ListEntries(wire.encode_versions("hexpm", versions)),
         AT,
     )
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import Counter
+from contextlib import ExitStack
 from dataclasses import replace
 from datetime import timedelta
 
@@ -141,3 +142,19 @@ async def test_removal_takes_effect_although_every_response_outlasts_the_client_
         await pair.get("/packages/pine")
         await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
         assert (await mirror.releases.cached("pine", "1.0.1")).state is State.REMOVED
+
+
+async def test_slow_lists_alone_do_not_mark_the_upstream_as_slow(pair, monkeypatch):
+    upstream = pair.hub.hub.mirror.upstream
+    with monkeypatch.context() as patch, ExitStack() as requests:
+        patch.setattr("hexhub.mirror.upstream.SLOW_MIN_S", 0)
+        upstream.adjust(replace(upstream.settings, wait_s=0))
+        for _ in range(3):
+            requests.enter_context(upstream.measure("repo", "names"))
+        await asyncio.sleep(0.001)  # the timers are due first
+        assert upstream.is_slow("repo")
+    upstream.adjust(replace(upstream.settings, wait_s=60))
+    for _ in range(2):
+        await upstream.probe()
+    await pair.hub.settled(lambda: not upstream.is_slow("repo"))
+    assert pair.between.requests["/public_key"] == 1

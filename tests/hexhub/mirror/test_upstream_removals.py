@@ -13,6 +13,7 @@ import pytest_asyncio
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules
+from hexhub.mirror.release_status import State
 from hexhub.sites.shared import rule_verdicts
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
@@ -201,3 +202,29 @@ async def test_changes_apply_to_tarballs_without_the_previous_entry(
     assert await staff.later("/packages/pine") == 200
     assert (await pair.get("/tarballs/pine-1.0.0.tar")).body == body
     assert mirror.copies.get("tarballs/pine-1.1.0.tar").removed_at is not None
+
+
+@pytest.mark.parametrize("version", [None, "1.1.0"])
+async def test_removal_that_the_lists_cannot_confirm_is_undetermined(
+    staff: Staff, version: str | None
+) -> None:
+    async def states() -> list[State]:
+        staff.pair.hub.clock.ahead += timedelta(minutes=5)
+        return [(await mirror.releases.lookup("pine", each)).state for each in ("1.0.0", "1.1.0")]
+
+    mirror, between = staff.pair.hub.hub.mirror, staff.pair.between
+    mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
+    await staff.remove("pine", version)
+    between.fault, between.only = "403", "names"
+    assert await states() == [State.PRESENT if version else State.UNDETERMINED, State.UNDETERMINED]
+    between.fault = None
+    assert await states() == [State.PRESENT if version else State.REMOVED, State.REMOVED]
+
+
+async def test_release_is_present_again_once_the_upstream_confirms_it(staff: Staff) -> None:
+    mirror, between = staff.pair.hub.hub.mirror, staff.pair.between
+    mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
+    for fault, state in (("404", State.UNDETERMINED), (None, State.PRESENT)):
+        between.fault = fault
+        staff.pair.hub.clock.ahead += timedelta(minutes=5)
+        assert (await mirror.releases.lookup("pine", "1.0.0")).state is state
