@@ -20,7 +20,7 @@ from tests.support.debian_machine import HOST, debian_machine, require_namespace
 from tests.support.node import ROOT
 from tests.support.wheel import build_wheel
 
-pytestmark = pytest.mark.release
+pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]  # the fixtures install packages
 
 TARBALL = package("core")
 CA = "/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt"
@@ -49,6 +49,8 @@ def shared(tmp_path_factory):
     require_namespaces()
     for program in ("caddy", "curl", "dpkg", "systemd-sysusers"):
         require(program)
+    if subprocess.run(["dpkg", "-s", "python3-venv"], capture_output=True, check=False).returncode:
+        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("install python3-venv")
     folder = tmp_path_factory.mktemp("shared")
     shutil.copy(build_wheel(tmp_path_factory), folder)
     shutil.copy(ROOT / "constraints.txt", folder)
