@@ -25,6 +25,8 @@ install_test_programs() {
   install_hex_clients
   [ "$1" = release ] || return 0
   install_apt_programs "${APT_RELEASE_PROGRAMS[@]}"
+  # The production page uses the Python of Debian, whose venv module is a separate package.
+  /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || install_apt_programs ensurepip:python3-venv
   install_conda_programs release-tools "${CONDA_RELEASE_PROGRAMS[@]}"
   install_newest_python
 }
