@@ -58,10 +58,9 @@ def check_node(options: Options) -> Iterator[Finding]:
     for part, state in value.get("parts", {}).items():
         # the state of the upstream is reported, and never counts as a failure of the node
         level = "ok" if state.get("ok") else "note" if part == "upstream" else "bad"
+        fix = state.pop("fix", "docs/operations/README.md")
         words = ", ".join(f"{name} {text}" for name, text in state.items() if name != "ok")
-        yield Finding(
-            part, level, words or "healthy", "" if level == "ok" else "docs/operations/README.md"
-        )
+        yield Finding(part, level, words or "healthy", "" if level == "ok" else fix)
     yield Finding("node", "ok" if status == 200 else "bad", f"/health returned {status}")
     if taken > SLOW_S:
         yield Finding("node", "note", f"took {taken:.1f} s to respond", "check its load")
@@ -151,26 +150,26 @@ def check_bucket(config: Config) -> Iterator[Finding]:
     from hexhub.node import components
 
     try:
-        removes_for_good = asyncio.run(_try_bucket(config))
+        removes_for_good, wrong_region = asyncio.run(_try_bucket(config))
     except (HubError, OSError) as error:
-        yield Finding(
-            "bucket", "bad", str(error), "see docs/operations/storage.md for the permissions"
-        )
+        yield Finding("bucket", "bad", str(error), "see docs/operations/storage.md#troubleshoot-s3")
         return
     yield Finding("bucket", "ok", f"{config.s3_bucket} allows write, read and delete")
     if not removes_for_good:
         yield Finding("bucket", "note", "deleted objects remain readable", components.VERSIONS)
+    if wrong_region:
+        yield Finding("bucket", "note", "the bucket is in another region", components.REGION)
 
 
-async def _try_bucket(config: Config) -> bool:
-    """Probe the bucket and return whether deletions are permanent."""
+async def _try_bucket(config: Config) -> tuple[bool, bool]:
+    """Probe the bucket. Return whether deletions are permanent, and whether the region is wrong."""
     from hexhub.node import components
     from hexhub.storage.s3 import S3Storage
 
     storage = await S3Storage.connect(components.bucket_of(config))
     try:
         await storage.check()
-        return storage.removes_for_good
+        return storage.removes_for_good, storage.wrong_region
     finally:
         await storage.close()
 

@@ -47,6 +47,7 @@ from hexhub.storage.spool import Spool
 JOURNALS = "arriving"
 ISSUER_S = 10.0
 """Timeout for requests to an OIDC issuer."""
+REGION = "set AWS_REGION; until then, S3_REDIRECT has no effect"
 VERSIONS = (
     "versioning is enabled: allow s3:ListBucketVersions and s3:DeleteObjectVersion, or add a "
     "lifecycle rule that expires noncurrent versions; Object Lock retains them until it expires"
@@ -78,6 +79,8 @@ async def open_bucket(config: Config) -> MemberBucket:
         await bucket.check()
         if not bucket.removes_for_good:
             structlog.get_logger().warning("deleted objects remain in the bucket", fix=VERSIONS)
+        if bucket.wrong_region:
+            structlog.get_logger().warning("the bucket is in another region", fix=REGION)
     except Unavailable as error:  # start anyway, and serve local data until it recovers
         structlog.get_logger().warning("the bucket is unavailable", reason=str(error))
     except BaseException:

@@ -11,7 +11,7 @@ import base64
 import hashlib
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
-from contextlib import AsyncExitStack, aclosing
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Self, TypeVar
@@ -29,7 +29,15 @@ from hexhub.storage.s3_client import (
     Bucket,
     delete_object,
     error_code,
+    is_rejection,
     new_client,
+)
+from hexhub.storage.s3_diagnosis import (
+    REGION_ERRORS,
+    STORAGE_SETTINGS,
+    Diagnosis,
+    diagnose,
+    is_head_response,
 )
 from hexhub.storage.s3_versions import erase_versions, is_delete_marker
 
@@ -104,6 +112,8 @@ class S3Blob:
 class S3Storage:
     """Stores objects in a bucket. Create it with `await S3Storage.connect(bucket)`."""
 
+    _setting_names = STORAGE_SETTINGS
+
     def __init__(self, bucket: Bucket, client: Any, stack: AsyncExitStack) -> None:
         self._bucket = bucket
         self._client = client
@@ -121,16 +131,32 @@ class S3Storage:
         """Whether `redirect` returns presigned URLs."""
         self.removes_for_good = True
         """False if `check` found that old object versions cannot be deleted."""
+        self.wrong_region = False
+        """Whether the SDK had to correct the region. It does not do so for presigned URLs."""
         self.behind = 0
         self._looked_at = float("-inf")
         self.last_error: str | None = None
         """The error of the last request; None if it succeeded."""
+        self._diagnosis: Diagnosis | None = None
+        self._attempt_diagnosis: Diagnosis | None = None
 
     @classmethod
     async def connect(cls, bucket: Bucket) -> Self:
         """Create the client, without sending a request."""
         stack = AsyncExitStack()
-        return cls(bucket, await stack.enter_async_context(new_client(bucket)), stack)
+        client = await stack.enter_async_context(new_client(bucket))
+        storage = cls(bucket, client, stack)
+        client.meta.events.register("needs-retry.s3", storage._record_attempt)
+        return storage
+
+    @property
+    def diagnosis(self) -> Diagnosis | None:
+        """Why the bucket does not accept writes; None if it does. Safe to show to any caller."""
+        return self._diagnosis if self._failing else None
+
+    @property
+    def _failing(self) -> bool:
+        return self.last_error is not None or self._write_failed or self._listing_failed
 
     async def check(self) -> None:
         """Verify the required permissions: write, read, delete and list.
@@ -151,16 +177,14 @@ class S3Storage:
             step = "list"
             await self._check_listing()
         except Exception as error:
-            code = error_code(error)
-            if code in PERMANENT_ERRORS:
-                raise CannotStart(
-                    f"cannot {step} {where}: {PERMANENT_ERRORS[code]} ({code})"
-                ) from None
-            if type(error).__name__ in ("NoCredentialsError", "PartialCredentialsError"):
-                raise CannotStart(
-                    f"cannot {step} {where}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-                ) from None
-            raise self._error(error) from error
+            if self._error(error) is error:
+                raise
+            reason = f"{self._diagnosis} ({self.last_error})"
+            if self.last_error in PERMANENT_ERRORS:
+                raise CannotStart(f"cannot {step} {where}: {reason}") from None
+            # Reads can succeed on a server that rejects every write, and on one that is not S3.
+            self._write_failed |= step == "write to" and is_rejection(error)
+            raise Unavailable(f"the {where} is unavailable: {reason}", 5) from error
         self.removes_for_good = True
         if deleted.get("DeleteMarker"):
             try:
@@ -178,7 +202,8 @@ class S3Storage:
             if code in ("403", "AccessDenied"):
                 raise CannotStart(
                     f"the credentials lack s3:ListBucket on the bucket {self._bucket.name}, "
-                    "without which nothing can be published"
+                    "without which nothing can be published: grant it to AWS_ACCESS_KEY_ID, or to "
+                    "the role"
                 ) from None
             if code not in MISSING:
                 raise
@@ -347,8 +372,8 @@ class S3Storage:
         self.last_error = None
 
     async def redirect(self, checksum: bytes) -> str | None:
-        """Return a five-minute presigned URL, unless redirects are off or the object is damaged."""
-        if not self.redirects or checksum in self.damage:
+        """Return a five-minute presigned URL; None if redirects are off or the URL would fail."""
+        if not self.redirects or self.wrong_region or checksum in self.damage:
             return None
         url: str = await self._client.generate_presigned_url(
             "get_object",
@@ -461,34 +486,50 @@ class S3Storage:
         now = time.monotonic()
         if now - self._looked_at > PROBE_INTERVAL_S:
             self._looked_at = now
-            try:
-                async with asyncio.timeout(PROBE_TIMEOUT_S):
+            with suppress(Unavailable):
+                async with self._time_limit(PROBE_TIMEOUT_S):
                     await self._probe()
-            except TimeoutError:
-                self.last_error = "TimeoutError"
-            except Unavailable:
-                pass
-        return self.last_error is None and not (self._write_failed or self._listing_failed)
+        return not self._failing
 
     async def _fail_fast_during_outage(self) -> None:
         """After a failure, test the bucket briefly instead of waiting for all of the SDK's retries."""
         if self.last_error is None:
             return
+        async with self._time_limit(OUTAGE_WAIT_S):
+            await self._head(UNUSED_CHECKSUM)
+
+    @asynccontextmanager
+    async def _time_limit(self, seconds: float) -> AsyncIterator[None]:
+        """Raise Unavailable after `seconds`. The SDK may still be retrying a specific failure."""
+        self._attempt_diagnosis = None
         try:
-            async with asyncio.timeout(OUTAGE_WAIT_S):
-                await self._head(UNUSED_CHECKSUM)
+            async with asyncio.timeout(seconds):
+                yield
         except TimeoutError as error:
-            raise self._error(error) from error
+            unavailable = self._error(error)
+            self._diagnosis = self._attempt_diagnosis or self._diagnosis
+            raise unavailable from error
+
+    def _record_attempt(
+        self, caught_exception: Exception | None, response: Any, **_: object
+    ) -> None:
+        """The SDK calls this after each attempt of a request."""
+        if response and response[1].get("Error", {}).get("Code") in REGION_ERRORS:
+            self.wrong_region = True
+        self._attempt_diagnosis = self._diagnose(caught_exception) if caught_exception else None
+
+    def _diagnose(self, error: Exception) -> Diagnosis:
+        return diagnose(error, self._bucket, self._setting_names)
 
     async def _probe(self) -> None:
         if self._write_failed:  # a full or read-only bucket still answers reads
             await self.write_marker(WRITE_PROBE, b"hexhub")
             self._write_failed = self._listing_failed = False
             return
-        if time.monotonic() < self._listing_due_at:
+        if time.monotonic() < self._listing_due_at and self.last_error is None:
             await self._head(UNUSED_CHECKSUM)
             return
-        # HEAD cannot distinguish a missing bucket from a missing key.
+        # HEAD returns no error code, and cannot distinguish a missing bucket from a missing key.
         try:
             await self._request(self._list_nothing)
         except BaseException:  # including the probe's timeout
@@ -575,6 +616,8 @@ class S3Storage:
         """Translate an SDK error. Only its code is used, because its text may contain secrets."""
         if isinstance(error, (NotFound, Unavailable, CannotStart)):
             return error
+        if not (is_head_response(error) and self.diagnosis):  # retain the more specific one
+            self._diagnosis = self._diagnose(error)
         self.last_error = error_code(error) or type(error).__name__
         return Unavailable(f"the bucket is unavailable ({self.last_error})", 5)
 

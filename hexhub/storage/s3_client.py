@@ -21,20 +21,14 @@ CONNECT_S, READ_S = 3.0, 20.0
 THROTTLE_S, THROTTLE_MAX_S = 0.5, 4.0
 """The first and the longest delay after HTTP 429."""
 MISSING = frozenset({"404", "NoSuchKey", "NotFound"})
-PERMANENT_ERRORS = {
-    "403": "the credentials do not allow it",
-    "AccessDenied": "the credentials do not allow it",
-    "InvalidAccessKeyId": "AWS_ACCESS_KEY_ID is not known to the server",
-    "SignatureDoesNotMatch": "AWS_SECRET_ACCESS_KEY is wrong",
-    "InvalidToken": "AWS_SESSION_TOKEN does not belong to AWS_ACCESS_KEY_ID",
-    "ExpiredToken": "AWS_SESSION_TOKEN has expired",
-    "NoSuchBucket": "there is no such bucket",
-    "404": "there is no such bucket",
-    "PermanentRedirect": "the bucket is in another region: set AWS_REGION",
-    "301": "the bucket is in another region: set AWS_REGION",
-    "AuthorizationHeaderMalformed": "the bucket is in another region: set AWS_REGION",
-}
-"""Error codes that a retry cannot fix, with their explanations."""
+PERMANENT_ERRORS = frozenset(
+    {
+        *("403", "AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch"),
+        *("InvalidToken", "ExpiredToken", "NoCredentialsError", "PartialCredentialsError"),
+        *("404", "NoSuchBucket", "301", "PermanentRedirect", "AuthorizationHeaderMalformed"),
+    }
+)
+"""Error codes and SDK exceptions that a retry cannot fix."""
 NEEDS_EXTRA = (
     "S3 requires the s3 extra, which is not installed: install hexhub[s3] instead of hexhub, "
     "or add aiobotocore to the environment"
@@ -157,7 +151,14 @@ async def delete_object(client: Any, **request: str) -> dict[str, Any]:
         return {"ResponseMetadata": getattr(error, "response", {}).get("ResponseMetadata", {})}
 
 
-def error_code(error: Exception) -> str:
+def error_code(error: BaseException) -> str:
     """The S3 error code of an exception; empty if the server did not respond."""
     response = getattr(error, "response", None)
     return str(response.get("Error", {}).get("Code", "")) if isinstance(response, dict) else ""
+
+
+def is_rejection(error: Exception) -> bool:
+    """Whether the server refused a request, as opposed to being down or overloaded."""
+    response = getattr(error, "response", None) or {}
+    status = response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
+    return bool(status == 501 or (300 <= status < 500 and status not in (408, 429)))

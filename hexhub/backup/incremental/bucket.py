@@ -17,6 +17,7 @@ from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import s3_client
 from hexhub.storage.damage import Damaged
 from hexhub.storage.s3 import Bucket, S3Blob, S3Storage
+from hexhub.storage.s3_diagnosis import BACKUP_SETTINGS
 from hexhub.task_runner import for_each
 
 T = TypeVar("T")
@@ -43,6 +44,7 @@ class BackupBucket(S3Storage):
     pruning therefore never match each other's keys, however their prefixes overlap.
     """
 
+    _setting_names = BACKUP_SETTINGS
     _suffix = ""
 
     def at_generation(self, generation: int) -> Self:
@@ -64,10 +66,10 @@ class BackupBucket(S3Storage):
     def _error(self, error: Exception) -> Exception:
         if super()._error(error) is error:
             return error
-        misconfigured = self.last_error in {*s3_client.PERMANENT_ERRORS, "NoCredentialsError"}
-        hint = ": check its name, region, credentials and permissions" if misconfigured else ""
         return BucketUnavailable(
-            f"the backup bucket {self.bucket_name} is unavailable ({self.last_error}){hint}", 5
+            f"the backup bucket {self.bucket_name} is unavailable ({self.last_error}): "
+            f"{self.diagnosis}",
+            5,
         )
 
     async def blob_keys(self, checksum: bytes | None = None) -> AsyncGenerator[BlobKey]:

@@ -10,7 +10,9 @@ from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.sites.shared import cluster_members, storage_sharing
+from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
+from hexhub.storage.s3 import S3Storage
 
 NOT_REACHED = "not reachable by other voters"
 
@@ -74,6 +76,13 @@ async def _not_ready_reason(hub: Hub) -> str | None:
     return None
 
 
+def _bucket_diagnosis(hub: Hub) -> dict[str, str]:
+    """Return `cause` and `fix` if the bucket does not accept writes. They are public."""
+    backend = backend_of(hub.storage)
+    diagnosis = backend.diagnosis if isinstance(backend, S3Storage) else None
+    return diagnosis._asdict() if diagnosis else {}
+
+
 def _lost_data(hub: Hub) -> dict[str, object]:
     """Report an empty hub that found another hub's data. This does not affect the node's status."""
     if hub.files.collector.ownership.status.needs_restore:
@@ -134,6 +143,7 @@ async def components(call: Call) -> Result:
                 "storage": {
                     "ok": writable and call.hub.storage.damaged == 0,
                     "writable": writable,
+                    **_bucket_diagnosis(call.hub),
                     "damaged": call.hub.storage.damaged,
                     "missing": call.hub.storage.damage.missing,
                     "ownership": call.hub.files.collector.ownership.status.state,

@@ -1,0 +1,218 @@
+"""Each common S3 mistake, made against MinIO, is reported with its cause and its setting."""
+
+import inspect
+import re
+import socket
+from contextlib import asynccontextmanager
+from datetime import timedelta
+
+import botocore.auth
+import pytest
+
+from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.config import describe, load
+from hexhub.errors import CannotStart, Unavailable
+from hexhub.node.components import bucket_of
+from hexhub.storage import s3, s3_client, s3_diagnosis
+from hexhub.storage.s3 import S3Storage
+from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
+from tests.ports import free_port
+
+READ, WRITE, DELETE, LIST = "s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket"
+NAMED_HOST = {"AWS_S3_HOST": "s3.test", "AWS_S3_PATH_STYLE": "false"}
+
+
+@pytest.fixture(scope="module")
+def servers(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("minio")
+    plain, secure = Minio(folder / "plain"), Minio(folder / "tls", tls=True, region="eu-west-3")
+    plain.start(console=True)
+    try:
+        secure.start()
+        yield {"http": plain, "https": secure}
+        secure.stop()
+    finally:
+        plain.stop()
+
+
+@pytest.fixture(autouse=True)
+def isolated(monkeypatch):
+    """Replaces DNS, and disables retries."""
+    resolve = socket.getaddrinfo
+
+    def resolve_locally(host, *arguments, **options):
+        if host not in ("127.0.0.1", "s3.test", "only-s3.test", f"{BUCKET}.s3.test"):
+            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        return resolve("127.0.0.1", *arguments, **options)
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve_locally)
+    monkeypatch.setenv("NO_PROXY", "*")
+    monkeypatch.setenv("no_proxy", "*")
+    monkeypatch.setattr(s3_client, "TRIES", 1)
+    monkeypatch.setattr(s3_client, "CONNECT_S", 60)
+    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", -1)
+    monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", 60)
+
+
+@pytest.fixture
+def connect(servers, tmp_path):
+    @asynccontextmanager
+    async def connected(server, changes, kind=S3Storage):
+        settings = {
+            name: text for name, text in (servers[server].settings | changes).items() if text
+        }
+        storage = await kind.connect(bucket_of(load(settings, checkout=tmp_path)))
+        try:
+            yield storage
+        finally:
+            await storage.close()
+
+    return connected
+
+
+async def assert_reported(storage, error, cause, setting):
+    """The check raises `error`. A node that keeps running reports the same in `/health`."""
+    with pytest.raises(error) as raised:
+        await storage.check()
+    assert cause in str(raised.value)
+    assert setting in str(raised.value)
+    assert PASSWORD not in str(raised.value)
+    if error is Unavailable:
+        assert not await storage.writable()
+        assert cause in storage.diagnosis.cause
+        assert setting in storage.diagnosis.fix
+    for private in (BUCKET, USER, "127.0.0.1", ".test"):
+        assert private not in str(storage.diagnosis)
+
+
+@pytest.mark.parametrize("server", ["http", "https"])
+async def test_correct_settings_have_no_diagnosis(connect, server):
+    async with connect(server, {}) as storage:
+        await storage.check()
+        assert (await storage.writable(), storage.diagnosis) == (True, None)
+
+
+@pytest.mark.parametrize(
+    ("server", "changes", "cause", "setting"),
+    [
+        ("http", {"AWS_S3_SCHEME": ""}, "plain HTTP", "AWS_S3_SCHEME=http"),
+        ("https", {"AWS_S3_SCHEME": "http"}, "", "AWS_S3_SCHEME=https"),
+        ("http", {"AWS_S3_HOST": "typo.test"}, "cannot be resolved", "correct AWS_S3_HOST"),
+        (
+            "http",
+            NAMED_HOST | {"AWS_S3_HOST": "only-s3.test"},
+            "cannot be resolved",
+            "AWS_S3_PATH_STYLE=true",
+        ),
+        ("http", NAMED_HOST | {"S3_BUCKET_PATH": ""}, "path-style", "AWS_S3_PATH_STYLE=true"),
+        ("https", {"HEXHUB_UPSTREAM_CA_FILE": ""}, "not trusted", "HEXHUB_UPSTREAM_CA_FILE"),
+        ("https", {"AWS_S3_HOST": "s3.test"}, "another host name", "AWS_S3_HOST"),
+        ("https", NAMED_HOST, "another host name", "AWS_S3_PATH_STYLE=true"),
+        ("http", {"HEXHUB_S3_ENCRYPTION": "aws:kms"}, "encryption", "HEXHUB_S3_ENCRYPTION"),
+    ],
+)
+async def test_a_mistake_that_allows_startup(connect, server, changes, cause, setting):
+    async with connect(server, changes) as storage:
+        await assert_reported(storage, Unavailable, cause, setting)
+
+
+@pytest.mark.parametrize(
+    ("server", "changes", "cause", "setting"),
+    [
+        ("http", NAMED_HOST, "path-style", "AWS_S3_PATH_STYLE=true"),
+        ("http", {"S3_BUCKET": "typo"}, "no such bucket", "S3_BUCKET"),
+        ("http", {"AWS_ACCESS_KEY_ID": "typo"}, "not known", "AWS_ACCESS_KEY_ID"),
+        ("http", {"AWS_SECRET_ACCESS_KEY": "typo"}, "is wrong", "AWS_SECRET_ACCESS_KEY"),
+    ],
+)
+async def test_a_mistake_that_prevents_startup(connect, server, changes, cause, setting):
+    async with connect(server, changes) as storage:
+        await assert_reported(storage, CannotStart, cause, setting)
+
+
+async def test_a_wrong_region_is_detected_and_disables_redirects(connect):
+    for changes, wrong in (({}, False), ({"AWS_REGION": "us-west-2"}, True)):
+        async with connect("https", changes) as storage:
+            storage.redirects = True
+            await storage.check()
+            assert storage.wrong_region == wrong
+            assert (await storage.redirect(bytes(32)) is None) == wrong
+
+
+async def test_a_wrong_port(connect, servers):
+    async with connect("http", {"AWS_S3_PORT": str(free_port())}) as storage:
+        await assert_reported(storage, Unavailable, "refused", "AWS_S3_PORT")
+    async with connect("http", {"AWS_S3_PORT": str(servers["http"].console_port)}) as storage:
+        await assert_reported(storage, Unavailable, "S3 API", "AWS_S3_PORT")
+
+
+async def test_a_wrong_session_token(connect, servers):
+    credentials = servers["http"].credentials_allowing("s3:*") | {"AWS_SESSION_TOKEN": "typo"}
+    async with connect("http", credentials) as storage:
+        await assert_reported(storage, Unavailable, "session token", "AWS_SESSION_TOKEN")
+
+
+@pytest.mark.parametrize(
+    ("lacking", "step"),
+    [(WRITE, "cannot write to"), (READ, "cannot read"), (DELETE, "cannot delete"), (LIST, "lack")],
+)
+async def test_a_missing_permission(connect, servers, lacking, step):
+    credentials = servers["http"].credentials_allowing(*{READ, WRITE, DELETE, LIST} - {lacking})
+    async with connect("http", credentials) as storage:
+        await assert_reported(storage, CannotStart, step, lacking)
+
+
+async def test_a_wrong_clock_and_its_correction(connect, monkeypatch):
+    now = botocore.auth.get_current_datetime
+    async with connect("http", {}) as storage:
+        monkeypatch.setattr(
+            botocore.auth, "get_current_datetime", lambda: now() - timedelta(hours=1)
+        )
+        await assert_reported(storage, Unavailable, "clocks", "NTP")
+        with pytest.raises(Unavailable):
+            await storage.open(bytes(32))
+        assert "clocks" in storage.diagnosis.cause, "a HEAD response has no error code"
+        monkeypatch.setattr(botocore.auth, "get_current_datetime", now)
+        assert (await storage.writable(), storage.diagnosis) == (True, None)
+
+
+async def test_a_probe_finds_the_cause_of_a_failed_download(connect):
+    async with connect("http", {"AWS_SECRET_ACCESS_KEY": "revoked"}) as storage:
+        storage._listing_due_at = float("inf")
+        with pytest.raises(Unavailable):
+            await storage.open(bytes(32))
+        assert not await storage.writable()
+        assert storage.diagnosis.fix == "correct AWS_SECRET_ACCESS_KEY"
+
+
+async def test_a_probe_that_times_out_between_retries_reports_the_attempt(connect, monkeypatch):
+    monkeypatch.setattr(s3_client, "TRIES", 100)
+    async with connect("http", {"AWS_S3_SCHEME": ""}) as storage:
+        for seconds in (0.1, 1, 10, 60):  # until the first attempt ends before the probe does
+            monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", seconds)
+            assert not await storage.writable()
+            if "in time" not in storage.diagnosis.cause:
+                break
+        assert storage.last_error == "TimeoutError"
+        assert storage.diagnosis.fix == "set AWS_S3_SCHEME=http"
+
+
+async def test_a_server_that_never_responds(connect, monkeypatch):
+    monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", 0.1)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        async with connect("http", {"AWS_S3_PORT": str(silent.getsockname()[1])}) as storage:
+            assert not await storage.writable()
+            assert "in time" in storage.diagnosis.cause
+
+
+async def test_the_backup_bucket_names_its_own_settings(connect):
+    async with connect("http", {"AWS_S3_SCHEME": ""}, BackupBucket) as bucket:
+        with pytest.raises(Unavailable, match="use http:// in HEXHUB_BACKUP_S3_ENDPOINT"):
+            await bucket.list_markers()
+
+
+def test_every_named_setting_exists(tmp_path):
+    known = {setting.name for setting in describe(load({}, checkout=tmp_path))}
+    named = set(re.findall(r"\b(?:AWS|S3|HEXHUB)_[A-Z0-9_]+", inspect.getsource(s3_diagnosis)))
+    assert named - known == set()
+    assert s3_diagnosis.STORAGE_SETTINGS.keys() == s3_diagnosis.BACKUP_SETTINGS.keys()
