@@ -10,8 +10,7 @@ APT_PROGRAMS=(
 APT_RELEASE_PROGRAMS=(buildah mmdebstrap mkfs.ext4:e2fsprogs ip:iproute2)
 CONDA_PROGRAMS=(gleam minio:minio-server helm:kubernetes-helm kubectl:kubernetes-client actionlint)
 CONDA_RELEASE_PROGRAMS=(
-  kube-apiserver:kubernetes-server kube-controller-manager:kubernetes-server etcd
-  prometheus promtool:prometheus docker-compose
+  kube-apiserver:kubernetes-server kube-controller-manager:kubernetes-server etcd prometheus
 )
 NEWEST_PYTHON=3.15
 PROGRAMS_DIR=${PROGRAMS_DIR:-$VENV/programs}

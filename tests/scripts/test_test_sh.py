@@ -152,7 +152,7 @@ def test_other_runs_install_only_the_programs_of_the_default_tier(checkout, mach
 def test_slower_tiers_install_their_programs(checkout, machine, tier):
     assert checkout.run("test.sh", tier)[0] == 0
     assert any("buildah mmdebstrap" in each for each in calls(machine))
-    assert calls(machine)[-2] == "kubernetes-server etcd prometheus docker-compose"
+    assert calls(machine)[-2] == "kubernetes-server etcd prometheus"
     assert calls(machine)[-1].startswith("python=3.")
 
 
