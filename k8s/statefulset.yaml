@@ -19,17 +19,20 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "4000"
         prometheus.io/path: /metrics
+        # Restarts the pods with each release, even if the image tag is unchanged.
+        hexhub/chart-version: "0.4.0"
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 40
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 40
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -40,9 +43,6 @@ spec:
         - name: hexhub
           image: hexhub:latest
           imagePullPolicy: IfNotPresent
-          ports:
-            - {name: http, containerPort: 4000}
-            - {name: cluster, containerPort: 5000}
           envFrom:
             - configMapRef: {name: hexhub}
           env:
@@ -54,6 +54,20 @@ spec:
               value: "$(NODE_NAME).hexhub-peers.$(POD_NAMESPACE).svc.cluster.local"
             - {name: DATA_DIR, value: /data}
             - {name: SECRET_KEY_BASE_FILE, value: /run/secrets/hexhub/secret_key_base}
+          resources:
+            limits: {memory: 1Gi}
+            requests: {cpu: 250m, memory: 256Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: secret, mountPath: /run/secrets/hexhub, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+          ports:
+            - {name: http, containerPort: 4000}
+            - {name: cluster, containerPort: 5000}
           # One readiness for reads and writes: a member without a leader answers writes 503.
           startupProbe:
             httpGet: {path: /health/live, port: http}
@@ -70,20 +84,16 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 2
           lifecycle:
+            postStart:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - |-
+                    running=$(hexhub --version); [ "$running" = "hexhub 0.4.0" ] || printf '{"level":"warning","event":"the image and the chart have different versions; set image.tag","image":"%s","chart":"0.4.0"}\n' "${running#hexhub }" >>/proc/1/fd/2; true
             preStop:
               # Endpoints are taken away while this waits; then SIGTERM drains.
               exec: {command: ["sleep", "5"]}
-          resources:
-            limits: {memory: 1Gi}
-            requests: {cpu: 250m, memory: 256Mi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: secret, mountPath: /run/secrets/hexhub, readOnly: true}
-            - {name: tmp, mountPath: /tmp}
       volumes:
         - name: secret
           secret: {secretName: hexhub, defaultMode: 0440}

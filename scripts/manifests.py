@@ -10,8 +10,8 @@ import helm_python
 K8S = Path(__file__).resolve().parents[1] / "k8s"
 VALUES = {"secrets": {"generate": False}}
 """Only Helm can generate a secret and preserve it across upgrades."""
-CHECKSUM = re.compile(r"^ +checksum/.*\n", re.MULTILINE)
-"""Only Helm keeps these annotations up to date."""
+HELM_ONLY = re.compile(r"^ +(checksum/|annotations: \{.helm\.sh/).*\n", re.MULTILINE)
+"""Annotations that only Helm reads or keeps up to date."""
 
 
 def render_manifests() -> dict[str, str]:
@@ -19,7 +19,7 @@ def render_manifests() -> dict[str, str]:
     with helm_python.Chart.load(str(K8S / "chart")) as chart:
         rendered = chart.render(VALUES, name="hexhub", namespace="default")
     found = {
-        path.rpartition("/")[2]: CHECKSUM.sub("", text).lstrip("\n")
+        path.rpartition("/")[2]: HELM_ONLY.sub("", text).lstrip("\n")
         for path, text in rendered.items()
     }
     return {name: text for name, text in found.items() if name.endswith(".yaml") and text}

@@ -6,8 +6,10 @@ url: "https://hub.example.org"
 
 image:
   repository: hexhub
+  # Set a version. With `latest`, the pods may run another version than the chart's.
   tag: latest
-  pullPolicy: IfNotPresent
+  # If empty: Always for `latest` from a registry, and IfNotPresent otherwise.
+  pullPolicy: ""
   pullSecrets: []
 
 # The number of voters: 1 or 3. A three-node cluster tolerates one node failure.
@@ -44,8 +46,8 @@ secrets:
   # An existing Secret with the key secret_key_base and a key for each name in `secrets.settings`.
   # If empty, the chart creates one.
   existing: ""
-  # The root secret (openssl rand -hex 32). If empty, it is generated once and survives an uninstall.
-  # Back it up. Tools that only render, such as Argo CD, would regenerate it: use `existing` there.
+  # The initial root secret (openssl rand -hex 32). If empty, it is generated. Helm never replaces or
+  # deletes it. Back it up. With tools that only render, such as Argo CD, use `existing`.
   secretKeyBase: ""
   generate: true
   # Secret settings. With `existing`, only their names and the ports in their URLs are used.
@@ -63,6 +65,9 @@ s3:
   region: ""
   host: ""
   port: ""
+  # For a server such as MinIO: http or https, and whether the bucket is in the URL's path.
+  scheme: ""
+  pathStyle: false
 
 # Incremental backups to S3. Put HEXHUB_BACKUP_PASSPHRASE in `secrets.settings`.
 backup:
@@ -74,6 +79,17 @@ backup:
   # The server's URL and region, if they differ from `s3`.
   endpoint: ""
   region: ""
+
+# The restore Job, only for `helm template`. See docs/operations/kubernetes.md.
+restore:
+  # s3://BUCKET/PREFIX, or a file or directory in one of `extraVolumes`.
+  from: ""
+  # The newest backup at or before this ISO 8601 time; empty: the newest backup.
+  at: ""
+  # Defaults to the passphrase of scheduled backups.
+  passphraseFile: ""
+  # Replaces the hub in the volume of NAME-0, and retains its data in that volume.
+  replace: false
 
 ingress:
   enabled: false
@@ -98,6 +114,12 @@ disruptionBudget:
 serviceMonitor:
   enabled: false
   interval: 30s
+  # The `job` label of voters and replicas, which the alert rules select.
+  job: hexhub
+  # Labels by which Prometheus selects the ServiceMonitor.
+  labels: {}
+  # A Secret whose key `key` contains an administrator's API key.
+  keySecret: ""
 
 # `required`: each member on a machine of its own; `preferred`: where there are enough machines.
 antiAffinity: required
@@ -109,6 +131,12 @@ resources:
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+# Overrides fields of the pods' securityContext, such as runAsUser and fsGroup (10001).
+podSecurityContext: {}
+# Lets OpenShift assign the user and group IDs, and opens its DNS port.
+openShift: false
+# The DNS domain of the Kubernetes cluster.
+clusterDomain: cluster.local
 
 # For example, to give the pods an IAM role for S3.
 serviceAccount:

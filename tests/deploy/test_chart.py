@@ -75,6 +75,17 @@ SETS: dict[str, dict[str, Any]] = {
         "storage": {"class": "gp3"},
         "serviceMonitor": {"enabled": True},
     },
+    "another platform": {
+        "openShift": True,
+        "clusterDomain": "k8s.example",
+        "podSecurityContext": {"fsGroup": 2000},
+        "s3": {"bucket": "hub", "host": "minio", "scheme": "http", "pathStyle": True},
+        "serviceMonitor": {"enabled": True, "labels": {"team": 7}, "keySecret": "metrics"},
+    },
+    "a restore": {
+        "restore": {"from": "s3://copies/hub", "at": "2026-01-31T15:30Z", "replace": True},
+        "secrets": {"settings": {"HEXHUB_BACKUP_PASSPHRASE": "a long passphrase"}},
+    },
     "a secret of one's own": {
         "name": "hex",
         "image": {"repository": "registry.acme.example/hexhub", "pullSecrets": ["pull"]},
@@ -168,11 +179,46 @@ def test_a_secret_is_made_and_kept() -> None:
     keys = {each["stringData"]["secret_key_base"] for each in secrets}
     assert len(keys) == 2
     assert all(len(key) == 64 and int(key, 16) for key in keys)
-    assert secrets[0]["metadata"]["annotations"] == {"helm.sh/resource-policy": "keep"}
+    assert secrets[0]["metadata"]["annotations"] == {
+        "helm.sh/hook": "pre-install,pre-upgrade",
+        "helm.sh/resource-policy": "keep",
+    }
     brought = objects(SETS["a secret of one's own"])
     assert not [kind for kind, _ in brought if kind == "Secret"]
     volumes = brought["StatefulSet", "hex"]["spec"]["template"]["spec"]["volumes"]
     assert volumes[0]["secret"]["secretName"] == "vault"
+
+
+def test_values_for_other_platforms() -> None:
+    made = objects(SETS["another platform"])
+    pod = made["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
+    assert not {"runAsUser", "runAsGroup"} & pod["securityContext"].keys()
+    assert (pod["securityContext"]["fsGroup"], pod["securityContext"]["runAsNonRoot"]) == (
+        2000,
+        True,
+    )
+    assert egress(made) - egress(objects({})) == {5353}
+    variables = {each["name"]: each.get("value") for each in pod["containers"][0]["env"]}
+    assert variables["CLUSTER_ADVERTISE"].endswith(".svc.k8s.example")
+    data = made["ConfigMap", "hexhub"]["data"]
+    assert (data["AWS_S3_SCHEME"], data["AWS_S3_PATH_STYLE"]) == ("http", "true")
+    monitor = made["ServiceMonitor", "hexhub"]
+    assert monitor["metadata"]["labels"] == {"app.kubernetes.io/name": "hexhub", "team": "7"}
+    (endpoint,) = monitor["spec"]["endpoints"]
+    assert endpoint["authorization"] == {"credentials": {"name": "metrics", "key": "key"}}
+
+
+def test_the_restore_job_has_the_settings_and_the_volume_of_the_first_voter() -> None:
+    made = objects(SETS["a restore"])
+    job = made["Job", "hexhub-restore"]["spec"]["template"]["spec"]
+    voter = made["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
+    claim = {"name": "data", "persistentVolumeClaim": {"claimName": "data-hexhub-0"}}
+    assert job["volumes"] == [claim, *voter["volumes"]]
+    (restoring,), (serving,) = job["containers"], voter["containers"]
+    differing = [each for each in restoring["env"] if each not in serving["env"]]
+    assert differing == [{"name": "NODE_NAME", "value": "hexhub-0"}]
+    assert "--at 2026-01-31T15:30Z" in " ".join(restoring["command"])
+    assert egress(made, "hexhub-restore") == egress(made)
 
 
 def test_pods_reach_what_the_values_name() -> None:
@@ -198,8 +244,8 @@ def test_the_set_up_of_the_hub_is_among_the_values(tmp_path: Path) -> None:
 
 
 def test_file_systems_of_the_network_are_warned_of() -> None:
-    assert "WARNING" in rendered({"storage": {"class": "efs-sc"}})["NOTES.txt"]
-    assert "WARNING" not in rendered({"storage": {"class": "gp3"}})["NOTES.txt"]
+    assert "network file system" in rendered({"storage": {"class": "efs-sc"}})["NOTES.txt"]
+    assert "network file system" not in rendered({"storage": {"class": "gp3"}})["NOTES.txt"]
 
 
 @pytest.mark.parametrize("values", [{"replicas": 2}, {"replica": 3}, {"url": "hub.example.org"}])

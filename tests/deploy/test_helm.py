@@ -80,11 +80,11 @@ def test_pods_roll_exactly_when_their_environment_changes(render):
         "behindProxy: 10.1.0.0/16",
         "s3: {bucket: hub}",
         "settings: {ANONYMOUS_READ: false}",
-        "secrets: {secretKeyBase: new}",
         "secrets: {settings: {HEXHUB_OIDC_CLIENT_SECRET: old}}",
         "secrets: {settings: {HEXHUB_OIDC_CLIENT_SECRET: new}}",
     )
     assert len({json.dumps(pod(render(values))) for values in changes}) == len(changes)
+    assert pod(render("secrets: {secretKeyBase: given}")) == pod(render("{}"))
     assert pod(render("hub: {rules: [deny oak]}")) == pod(render("hub: {rules: [deny elm]}"))
 
 
@@ -150,15 +150,18 @@ def test_scaling_below_the_quorum_is_refused(run, render, installed):
     assert render("{replicas: 1, confirmScaleDown: true}", *existing)
 
 
-def test_read_replicas_render_with_the_values_of_an_earlier_release(run, tmp_path):
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0"])
+def test_new_defaults_apply_with_the_values_of_a_release(run, tmp_path, released_charts, version):
     """`helm upgrade --reuse-values` replaces the chart's defaults with the installed values."""
     chart = shutil.copytree(CHART, tmp_path / "chart")
-    values = yaml.safe_load((chart / "values.yaml").read_text())
-    del values["readReplicas"]
-    (chart / "values.yaml").write_text(yaml.safe_dump(values))
-    for options in ((), ("--set", "readReplicas.count=2")):
-        command = ("helm", "template", "--set", "secrets.existing=hexhub", *options, "hexhub")
-        assert run(*command, chart) == run(*command, CHART)
+    shutil.copy(released_charts[version] / "values.yaml", chart)
+    for values in SETS.values():
+        given = ("--set", "secrets.secretKeyBase=given,image.tag=1.0.0", "-f", "-")
+        command, text = ("helm", "template", *given, "hexhub"), json.dumps(values)
+        assert run(*command, chart, stdin=text) == run(*command, CHART, stdin=text)
+
+
+def test_wrong_values_for_read_replicas_are_refused(run):
     for wrong in ("count=-1", "storage.sise=1Gi"):
         error = run("helm", "template", CHART, "--set", f"readReplicas.{wrong}", code=1)
         assert "readReplicas" in error

@@ -1,26 +1,9 @@
-{{/* The Secret with secret_key_base. */}}
-{{- define "hexhub.secret" -}}
-{{ .Values.secrets.existing | default .Values.name }}
-{{- end }}
-
-{{/* The given root secret, else the installed one, else a new one. */}}
-{{- define "hexhub.secretKeyBase" -}}
-{{- $there := lookup "v1" "Secret" .Release.Namespace .Values.name -}}
-{{- if .Values.secrets.secretKeyBase -}}
-{{ .Values.secrets.secretKeyBase }}
-{{- else if and .Values.secrets.generate $there -}}
-{{ index $there.data "secret_key_base" | b64dec }}
-{{- else if .Values.secrets.generate -}}
-{{ randBytes 48 | sha256sum }}
-{{- end -}}
-{{- end }}
-
 {{/* A value as text. Helm reads every number as a float, which prints as 3.3554432e+07. */}}
 {{- define "hexhub.text" -}}
 {{- if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ toString . }}{{ end -}}
 {{- end }}
 
-{{/* Annotations as JSON. Kubernetes accepts only strings as their values. */}}
+{{/* Annotations or labels as JSON. Kubernetes accepts only strings as their values. */}}
 {{- define "hexhub.annotations" -}}
 {{- $found := dict -}}
 {{- range $name, $value := . }}{{ $_ := set $found $name (include "hexhub.text" $value) }}{{ end -}}
@@ -50,7 +33,12 @@ matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{- $found := dict "LOG_FORMAT" "json" -}}
 {{- if (.Values.backup).destination -}}
 {{- $names := dict "destination" "DIR" "every" "EVERY" "keep" "KEEP" "endpoint" "S3_ENDPOINT" "region" "S3_REGION" -}}
-{{- range $key, $value := .Values.backup -}}
+{{- /* `helm upgrade --reuse-values` omits the defaults that the installed chart did not have. */ -}}
+{{- $backup := deepCopy .Values.backup -}}
+{{- range $key, $value := dict "every" "5m" "keep" 7 -}}
+{{- if not (hasKey $backup $key) }}{{ $_ := set $backup $key $value }}{{ end -}}
+{{- end -}}
+{{- range $key, $value := $backup -}}
 {{- if $value }}{{ $_ := set $found (print "HEXHUB_BACKUP_" (get $names $key)) (toString $value) }}{{ end -}}
 {{- end -}}
 {{- end -}}
@@ -60,27 +48,14 @@ matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{- if .region }}{{ $_ := set $found "AWS_REGION" .region }}{{ end -}}
 {{- if .host }}{{ $_ := set $found "AWS_S3_HOST" .host }}{{ end -}}
 {{- if .port }}{{ $_ := set $found "AWS_S3_PORT" (toString .port) }}{{ end -}}
+{{- if .scheme }}{{ $_ := set $found "AWS_S3_SCHEME" .scheme }}{{ end -}}
+{{- if .pathStyle }}{{ $_ := set $found "AWS_S3_PATH_STYLE" "true" }}{{ end -}}
 {{- end -}}
 {{- end -}}
 {{- range $name, $value := .Values.settings -}}
 {{- $_ := set $found $name (include "hexhub.setting" (list $name $value)) -}}
 {{- end -}}
 {{ toYaml $found }}
-{{- end }}
-
-{{/* The ports of URLs in the values, except those that are always open. */}}
-{{- define "hexhub.ports" -}}
-{{- $open := list 443 80 3128 8080 25 465 587 9000 4318 4000 -}}
-{{- $found := .Values.networkPolicy.ports -}}
-{{- if .Values.s3.port }}{{ $found = append $found (int .Values.s3.port) }}{{ end -}}
-{{- $texts := toJson (list .Values.settings .Values.secrets.settings .Values.backup .Values.hub (.Values.readReplicas).settings) -}}
-{{- range regexFindAll `://[^/?#" ]+` $texts -1 -}}
-{{- $port := regexFind ":[0-9]+$" . | trimPrefix ":" | atoi -}}
-{{- if and (gt $port 0) (lt $port 65536) }}{{ $found = append $found $port }}{{ end -}}
-{{- end -}}
-{{- $more := list -}}
-{{- range $found }}{{ if not (has (int .) $open) }}{{ $more = append $more (int .) }}{{ end }}{{ end -}}
-{{ $more | uniq | toYaml }}
 {{- end }}
 
 {{/* hub.yaml, with `off` restored where Helm has read it as false. */}}
@@ -91,13 +66,6 @@ matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{/* Changes with the pods' environment. `hub` is left out, because running nodes apply it. */}}
 {{- define "hexhub.settingsChecksum" -}}
 {{ list .Values.url .Values.behindProxy (include "hexhub.settings" .) | toJson | sha256sum }}
-{{- end }}
-
-{{/* Changes with the secrets. A generated root secret is left out, because it never changes. */}}
-{{- define "hexhub.secretsChecksum" -}}
-{{- $existing := dict -}}
-{{- with .Values.secrets.existing }}{{ $existing = lookup "v1" "Secret" $.Release.Namespace . }}{{ end -}}
-{{ list .Values.secrets.secretKeyBase .Values.secrets.settings $existing.data | toJson | sha256sum }}
 {{- end }}
 
 {{/* Empty for the namespace's default account. */}}

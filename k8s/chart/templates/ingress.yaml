@@ -7,8 +7,10 @@ metadata:
   labels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{- $annotations := deepCopy (.Values.ingress.annotations | default dict) }}
 {{- $bodySize := "nginx.ingress.kubernetes.io/proxy-body-size" }}
-{{- if and .Values.ingress.bodySize (not (hasKey $annotations $bodySize)) }}
-{{- $_ := set $annotations $bodySize .Values.ingress.bodySize }}
+{{- /* The value is absent after `helm upgrade --reuse-values` from 0.1.0. */}}
+{{- $limit := dig "bodySize" "129m" .Values.ingress }}
+{{- if and $limit (not (hasKey $annotations $bodySize)) }}
+{{- $_ := set $annotations $bodySize $limit }}
 {{- end }}
 {{- with $annotations }}
   annotations: {{ include "hexhub.annotations" . }}

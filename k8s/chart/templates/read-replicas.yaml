@@ -10,7 +10,7 @@
 {{- $_ := set $pods "environment" (set (deepCopy ($own.settings | default dict)) "CLUSTER_ROLE" "replica") }}
 # Read replicas have their own name label. The voters' selectors, one of which is immutable, match
 # on that label alone and must not select replicas.
-{{ include "hexhub.statefulSet" (dict "Values" .Values "Release" .Release "pods" $pods) }}
+{{ include "hexhub.statefulSet" (dict "Values" .Values "Release" .Release "Chart" .Chart "pods" $pods) }}
 ---
 apiVersion: v1
 kind: Service

@@ -1,0 +1,66 @@
+{{/* The Secret with secret_key_base. */}}
+{{- define "hexhub.secret" -}}
+{{ .Values.secrets.existing | default .Values.name }}
+{{- end }}
+
+{{/* The Secret with the values of `secrets.settings`. */}}
+{{- define "hexhub.settingsSecret" -}}
+{{ .Values.secrets.existing | default (print .Values.name "-secret-settings") }}
+{{- end }}
+
+{{/* The root secret in the cluster, given a namespace and a Secret's name. Empty if there is none. */}}
+{{- define "hexhub.storedRootSecret" -}}
+{{ lookup "v1" "Secret" (first .) (last .) | dig "data" "secret_key_base" "" | b64dec | trim }}
+{{- end }}
+
+{{/* The Secret from which the installed pods read the root secret. Empty before the installation. */}}
+{{- define "hexhub.mountedSecret" -}}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace .Values.name | dig "spec" "template" "spec" "volumes" list -}}
+{{- if eq .name "secret" -}}
+{{- if .projected }}{{ (first .projected.sources).secret.name }}{{ else }}{{ (.secret).secretName }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/*
+Non-empty if this upgrade would delete the Secret NAME. Charts before 0.4.0 rendered it as a part
+of the release, and with `generate: false` did not mark it as retained.
+*/}}
+{{- define "hexhub.secretIsUnprotected" -}}
+{{- $annotations := lookup "v1" "Secret" .Release.Namespace .Values.name | dig "metadata" "annotations" dict -}}
+{{- if and (eq (get $annotations "meta.helm.sh/release-name") .Release.Name) (ne (get $annotations "helm.sh/resource-policy") "keep") -}}
+true
+{{- end -}}
+{{- end }}
+
+{{/* Refuses values with which the pods would lose their root secret, or start with another one. */}}
+{{- define "hexhub.checkRootSecret" -}}
+{{- $namespace := .Release.Namespace -}}
+{{- $name := include "hexhub.secret" . -}}
+{{- $stored := include "hexhub.storedRootSecret" (list $namespace $name) -}}
+{{- $given := ternary "" (trim (.Values.secrets.secretKeyBase | default "")) (not (empty .Values.secrets.existing)) -}}
+{{- if and $given $stored (ne $given $stored) -}}
+{{- fail (printf "secrets.secretKeyBase differs from the root secret in the Secret %s, which Helm never replaces. To use the stored one, add --set secrets.secretKeyBase= and remove the value from your files. After a rotation, first write the new root secret to that Secret: see \"Rotate the root secret\" in docs/operations/kubernetes.md." $name) -}}
+{{- end -}}
+{{- if and (include "hexhub.secretIsUnprotected" .) (not $given) -}}
+{{- fail (printf "This upgrade would delete the Secret %s, which contains the root secret. First run: kubectl -n %s annotate secret %s helm.sh/resource-policy=keep" .Values.name $namespace .Values.name) -}}
+{{- end -}}
+{{- with $mounted := include "hexhub.mountedSecret" . -}}
+{{- $current := include "hexhub.storedRootSecret" (list $namespace $mounted) -}}
+{{- $next := $stored | default $given -}}
+{{- if and $current $next (ne $current $next) -}}
+{{- fail (printf "The pods use the root secret in the Secret %s, and the Secret %s would give them another one. To keep it, add --set secrets.existing=%s. If you rotated the root secret, first update or delete the Secret %s." $mounted $name $mounted $mounted) -}}
+{{- else if and $current (not $next) (not $.Values.secrets.existing) -}}
+{{- fail (printf "The pods use the root secret in the Secret %s, but these values do not name it. Add --set secrets.existing=%s, or --reuse-values." $mounted $mounted) -}}
+{{- else if and (not $next) $.Values.secrets.generate (not $.Values.secrets.existing) -}}
+{{- fail (printf "The Secret %s has no root secret, and a new one could not decrypt the data of this hub. Restore it from your copy: kubectl -n %s create secret generic %s --from-file=secret_key_base=FILE" $name $namespace $name) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Changes with the secret settings. A new root secret needs more than a rolling restart. */}}
+{{- define "hexhub.secretsChecksum" -}}
+{{- $existing := dict -}}
+{{- with .Values.secrets.existing }}{{ $existing = lookup "v1" "Secret" $.Release.Namespace . }}{{ end -}}
+{{ list .Values.secrets.settings $existing.data | toJson | sha256sum }}
+{{- end }}

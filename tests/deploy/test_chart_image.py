@@ -1,0 +1,68 @@
+"""Image tags in the Helm chart: pull policy, restarts and version warnings."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+
+import pytest
+
+from hexhub import __version__
+from tests.deploy.test_chart import objects, rendered
+
+
+def pod(values):
+    return objects(values)["StatefulSet", "hexhub"]["spec"]["template"]
+
+
+def container(values):
+    return pod(values)["spec"]["containers"][0]
+
+
+@pytest.mark.parametrize(
+    ("image", "policy"),
+    [
+        ({}, "IfNotPresent"),
+        ({"repository": "localhost/hexhub"}, "IfNotPresent"),
+        ({"repository": "registry.example.com/hexhub"}, "Always"),
+        ({"repository": "registry.example.com/hexhub", "tag": "0.4.0"}, "IfNotPresent"),
+        ({"repository": "registry.example.com/hexhub", "pullPolicy": "Never"}, "Never"),
+    ],
+)
+def test_only_latest_from_a_registry_is_pulled_again(image, policy):
+    assert container({"image": image})["imagePullPolicy"] == policy
+
+
+def test_each_release_changes_the_pod_template():
+    assert pod({})["metadata"]["annotations"]["hexhub/chart-version"] == __version__
+
+
+@pytest.mark.parametrize(
+    ("tag", "warning"),
+    [
+        ("latest", "names no version"),
+        ("0.3.0", "the pods run HexHub 0.3.0"),
+        (__version__, None),
+        (f"v{__version__}-acme", None),
+    ],
+)
+def test_helm_warns_unless_the_tag_is_the_version_of_the_chart(tag, warning):
+    notes = rendered({"image": {"tag": tag}})["NOTES.txt"]
+    assert warning in notes if warning else "WARNING" not in notes
+
+
+@pytest.mark.parametrize("running", ["0.3.0", __version__])
+def test_a_pod_logs_a_version_that_differs(tmp_path, running):
+    shell, option, script = container({})["lifecycle"]["postStart"]["exec"]["command"]
+    script = f"hexhub() {{ echo hexhub {running}; }}; " + script.replace("/proc/1/fd/2", "log")
+    (tmp_path / "log").touch()
+    subprocess.run([shell, option, script], cwd=tmp_path, check=True)
+    lines = [json.loads(line) for line in (tmp_path / "log").read_text().splitlines()]
+    expected = [] if running == __version__ else [(running, __version__)]
+    assert [(line["image"], line["chart"]) for line in lines] == expected
+
+
+@pytest.mark.parametrize(("tag", "is_set"), [("0.1.0", False), ("0.2.0", True), ("latest", True)])
+def test_an_image_receives_only_settings_that_it_has(tag, is_set):
+    variables = container({"image": {"tag": tag}, "hub": {"rules": ["deny oak"]}})["env"]
+    assert ("HEXHUB_APPLY_SHARED" in {each["name"] for each in variables}) is is_set

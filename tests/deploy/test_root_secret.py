@@ -1,0 +1,165 @@
+"""Helm never loses or reverts the root secret, on a real Kubernetes API server."""
+
+from __future__ import annotations
+
+import base64
+import re
+import shlex
+
+import pytest
+
+from tests.deploy.test_chart import CHART
+
+pytestmark = pytest.mark.release
+
+OLD, NEW = "0a" * 32, "1b" * 32
+RELEASED = ("0.1.0", "0.2.0", "0.3.0")
+SMTP = "--set=secrets.settings.SMTP_URL=smtp://mail"
+
+
+class Release:
+    def __init__(self, namespace):
+        self.namespace = namespace
+
+    def helm(self, verb, *options, code=0):
+        return self.namespace.run("helm", verb, "hexhub", *options, code=code)
+
+    def upgrade(self, *options, code=0):
+        return self.helm("upgrade", CHART, *options, code=code)
+
+    def root_secret(self):
+        return self.namespace.secret("hexhub").get("secret_key_base")
+
+    def rotate(self):
+        data = {"secret_key_base": base64.b64encode(NEW.encode()).decode()}
+        assert self.namespace.patch("secrets/hexhub", {"data": data})
+
+    def create_secret(self, name, value):
+        literal = f"--from-literal=secret_key_base={value}"
+        self.namespace.run("kubectl", "create", "secret", "generic", name, literal)
+
+    def run_advice(self, text, verb):
+        (command,) = re.findall(rf"kubectl -n \S+ {verb} .*", text)
+        self.namespace.run(*shlex.split(command))
+
+    def pod(self):
+        return self.namespace.get("statefulsets/hexhub")["spec"]["template"]
+
+
+@pytest.fixture
+def release(namespace):
+    return Release(namespace)
+
+
+@pytest.fixture
+def client_side(namespace):
+    """The options with which Helm patches objects as Helm 3 does."""
+    supported = "--server-side" in namespace.run("helm", "install", "--help")
+    return ["--server-side=false"] if supported else []
+
+
+@pytest.mark.parametrize("reuse", [[], ["--reuse-values"]], ids=["new values", "reused values"])
+@pytest.mark.parametrize("version", RELEASED)
+def test_an_upgrade_from_a_release_keeps_the_secret_and_restarts_pods(
+    release, released_charts, version, reuse
+):
+    release.helm("install", released_charts[version])
+    generated, pod = release.root_secret(), release.pod()
+    notes = release.upgrade(*reuse, "--set=url=https://hex.example.com")
+    assert release.root_secret() == generated
+    assert release.pod()["spec"]["containers"][0]["image"] == "hexhub:latest"
+    assert release.pod()["metadata"] != pod["metadata"]
+    assert "WARNING: the image tag latest" in notes
+    release.rotate()
+    release.upgrade(*reuse)
+    release.helm("rollback", "2")
+    assert release.root_secret() == NEW
+
+
+@pytest.mark.parametrize("patching", ["default", "client side"])
+def test_no_operation_reverts_a_rotated_secret(release, client_side, patching):
+    options = client_side if patching == "client side" else []
+    release.helm("install", CHART, *options)
+    assert re.fullmatch("[0-9a-f]{64}", release.root_secret())
+    release.upgrade(SMTP, *options)
+    release.rotate()
+    for operation in (
+        ("rollback", "1", *options),
+        ("rollback", "2", "--force", *client_side),
+        ("upgrade", CHART, "--reset-values", "--force", *client_side),
+        ("upgrade", CHART, "--set=secrets.generate=false"),
+        ("upgrade", CHART, "--set=secrets.existing=hexhub"),
+        ("uninstall",),
+        ("install", CHART),
+    ):
+        release.helm(*operation)
+        assert release.root_secret() == NEW, operation
+
+
+@pytest.mark.parametrize("generate", ["true", "false"])
+def test_a_given_secret_survives_and_a_retired_one_is_refused(release, released_charts, generate):
+    given = f"--set=secrets.secretKeyBase={OLD},secrets.generate={generate}"
+    release.helm("install", released_charts["0.3.0"], given, SMTP)
+    release.upgrade("--reuse-values")
+    assert release.namespace.secret("hexhub") == {"secret_key_base": OLD, "SMTP_URL": "smtp://mail"}
+    release.rotate()
+    error = release.upgrade("--reuse-values", code=1)
+    assert "--set secrets.secretKeyBase=" in error
+    assert not re.search(f"{OLD}|{NEW}", error)
+    release.upgrade("--reuse-values", "--set=secrets.secretKeyBase=")
+    release.helm("rollback", "2")
+    assert release.root_secret() == NEW
+
+
+def test_an_older_chart_can_be_installed_again(release, released_charts):
+    given = f"--set=secrets.secretKeyBase={OLD},secrets.generate=false"
+    release.helm("install", released_charts["0.3.0"], given)
+    for chart in (CHART, released_charts["0.3.0"], CHART):
+        release.helm("upgrade", chart, given)
+        assert release.root_secret() == OLD
+
+
+def test_an_upgrade_that_would_delete_the_secret_is_refused(release, released_charts):
+    given = f"--set=secrets.secretKeyBase={OLD},secrets.generate=false"
+    release.helm("install", released_charts["0.3.0"], given)
+    assert "would delete" in release.upgrade("--reset-values", code=1)
+    release.run_advice(release.upgrade("--set=secrets.existing=hexhub", code=1), "annotate")
+    release.upgrade("--set=secrets.existing=hexhub")
+    assert release.root_secret() == OLD
+
+
+def test_pods_are_not_moved_to_another_root_secret(release):
+    release.create_secret("vault", NEW + "\n")
+    release.helm("install", CHART, "--set=secrets.existing=vault")
+    assert "--set secrets.existing=vault" in release.upgrade("--reset-values", code=1)
+    release.create_secret("hexhub", OLD)
+    assert "another one" in release.upgrade("--reset-values", code=1)
+    release.rotate()
+    release.upgrade(SMTP)
+    release.create_secret("retired", OLD)
+    assert "another one" in release.upgrade("--set=secrets.existing=retired", code=1)
+
+
+def test_a_deleted_secret_is_not_generated_again(release):
+    release.helm("install", CHART)
+    release.namespace.run("kubectl", "delete", "secret", "hexhub")
+    assert "Restore it from your copy" in release.upgrade(code=1)
+    release.upgrade(f"--set=secrets.secretKeyBase={OLD}")
+    assert release.root_secret() == OLD
+
+
+def test_removed_secret_settings_are_deleted(release, released_charts):
+    release.helm("install", released_charts["0.3.0"], SMTP)
+    release.run_advice(release.upgrade("--reuse-values"), "patch")
+    assert list(release.namespace.secret("hexhub")) == ["secret_key_base"]
+    release.upgrade("--reuse-values", "--set=secrets.settings.CHAT_HOOK=https://chat")
+    assert len(release.namespace.secret("hexhub-secret-settings")) == 2
+    release.helm("rollback", "2")
+    assert release.namespace.secret("hexhub-secret-settings") == {"SMTP_URL": "smtp://mail"}
+
+
+def test_a_release_never_contains_the_restore_job(release):
+    restore = "--set=restore.from=s3://backups/hub"
+    assert "only for `helm template`" in release.helm("install", CHART, restore, code=1)
+    release.helm("install", CHART)
+    assert "only for `helm template`" in release.upgrade(restore, code=1)
