@@ -7,8 +7,13 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations: {summary: "{{ $labels.instance }} is down"}
+      - alert: HexHubNotScraped
+        expr: absent(up{job="hexhub"})
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "No target has the job label hexhub, so no other HexHub alert can fire"}
       - alert: HexHubNoLeader
-        expr: sum(hexhub_raft_is_leader{job="hexhub"}) < 1
+        expr: sum by (namespace, hub) (hexhub_raft_is_leader{job="hexhub"}) < 1
         for: 30s
         labels: {severity: page}
         annotations: {summary: "The cluster has no leader and rejects writes: see docs/operations/cluster.md#quorum-loss"}
@@ -25,7 +30,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} cannot reach every member"}
       - alert: HexHubMemberBehind
-        expr: max by (member) (hexhub_raft_lag_entries{job="hexhub"}) > 1000
+        expr: max by (namespace, hub, member) (hexhub_raft_lag_entries{job="hexhub"}) > 1000
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.member }} is {{ $value }} entries behind"}
@@ -38,15 +43,15 @@ groups:
         annotations: {summary: "{{ $labels.instance }} is out of sync: see docs/operations/read-replicas.md#disconnected-replicas"}
       - alert: HexHubErrors
         expr: >-
-          sum by (route) (rate(hexhub_http_requests_total{job="hexhub",status=~"5.."}[5m]))
-          / sum by (route) (rate(hexhub_http_requests_total{job="hexhub"}[5m])) > 0.05
+          sum by (namespace, hub, route) (rate(hexhub_http_requests_total{job="hexhub",status=~"5.."}[5m]))
+          / sum by (namespace, hub, route) (rate(hexhub_http_requests_total{job="hexhub"}[5m])) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $value | humanizePercentage }} of {{ $labels.route }} fail"}
       - alert: HexHubSlow
         expr: >-
           histogram_quantile(0.99,
-          sum by (le) (rate(hexhub_http_request_duration_seconds_bucket{job="hexhub"}[5m]))) > 2.5
+          sum by (namespace, hub, le) (rate(hexhub_http_request_duration_seconds_bucket{job="hexhub"}[5m]))) > 2.5
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "p99 request latency is {{ $value }} s"}
@@ -115,7 +120,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The upstream is unavailable: serving cached files"}
       - alert: HexHubBackupOld
-        expr: time() - max without (instance, pod) (hexhub_backup_last_success_timestamp_seconds{job="hexhub"}) > 172800
+        expr: time() - max without (instance, pod, service) (hexhub_backup_last_success_timestamp_seconds{job="hexhub"}) > 172800
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "The newest scheduled backup is older than two days"}
@@ -156,3 +161,10 @@ groups:
         for: 2h
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is drained or no longer a cluster member"}
+      - alert: HexHubVersionDiffersFromChart
+        expr: >-
+          hexhub_build_info{job="hexhub",chart_version!=""}
+          unless label_replace(hexhub_build_info{job="hexhub"}, "chart_version", "$1", "version", "(.*)")
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} runs {{ $labels.version }} with chart {{ $labels.chart_version }}: set image.tag"}
