@@ -1,13 +1,13 @@
-# Run one node: docker build -t hexhub . && docker run --read-only -v hexhub:/data -p 127.0.0.1:4000:4000 \
-#   -e HEXHUB_PLAIN_HTTP=true hexhub
+# Build and run: see docs/operations/docker.md.
 FROM python:3.11-slim AS build
 WORKDIR /src
-COPY pyproject.toml README.md ./
+COPY pyproject.toml constraints.txt README.md ./
 COPY cluster cluster
 COPY docs docs
 COPY hexhub hexhub
 RUN python -m venv /opt/hexhub \
- && /opt/hexhub/bin/pip install --no-cache-dir --disable-pip-version-check '.[diagrams,otel,s3]'
+ && /opt/hexhub/bin/pip install --no-cache-dir --disable-pip-version-check \
+      --constraint constraints.txt '.[diagrams,otel,s3]'
 
 FROM python:3.11-slim
 LABEL org.opencontainers.image.title="HexHub" \

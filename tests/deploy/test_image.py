@@ -13,7 +13,9 @@ from pathlib import Path
 import yaml
 from click.testing import CliRunner
 
+from hexhub import __version__
 from hexhub.config import check_listening, describe, load
+from tests.deploy import manual
 
 ROOT = Path(__file__).resolve().parents[2]
 INSTRUCTIONS = {
@@ -152,6 +154,24 @@ def test_the_compose_file_gives_nodes_only_settings_and_no_rights(tmp_path: Path
     assert {each.partition("@")[0] for each in named} == members
     volumes = [s["volumes"][0].partition(":")[0] for s in nodes.values()]
     assert sorted(volumes) == sorted(compose["volumes"])
+
+
+def test_the_documented_compose_commands_publish_each_port_once() -> None:
+    services = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
+    for command in manual.blocks("operations/docker.md", "Docker Compose"):
+        profiles = set(re.findall(r"--profile (\w+)", command))
+        started = command.partition(" up -d")[2].split() or [
+            name for name, each in services.items() if profiles >= set(each.get("profiles", ()))
+        ]
+        ports = [port for name in started for port in services[name].get("ports", ())]
+        assert ports == ["127.0.0.1:4000:4000"]
+
+
+def test_documented_image_tags_are_this_version() -> None:
+    for page in ("docker.md", "kubernetes.md"):
+        text = (ROOT / "docs/operations" / page).read_text()
+        tags = re.findall(r"(?:hexhub:|image\.tag=|HEXHUB_VERSION=)(\w[\w.]*)", text)
+        assert set(tags) == {__version__}
 
 
 def test_the_compose_file_fits_the_compose_specification() -> None:

@@ -1,13 +1,14 @@
 """The image is really built and run, on a base that is made here: no registry of images is asked.
 
-Debian's own Python stands in for the official image. Needs root, buildah, podman, runc, mmdebstrap.
+Debian's own Python stands in for the official image. Needs root, buildah and mmdebstrap; the `long`
+test also needs podman and runc.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
-import shutil
 import subprocess
 import tempfile
 import time
@@ -15,10 +16,16 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from packaging.utils import canonicalize_name
 
+from hexhub import __version__
 from tests.ports import free_ports
 from tests.programs import cannot, require
+from tests.support import packages
+from tests.support.members import until
 from tests.support.node import ROOT, request
+
+pytestmark = pytest.mark.timeout(1200)
 
 BASE = "docker.io/library/python:3.11-slim"
 IMAGE = "localhost/hexhub"
@@ -34,7 +41,7 @@ class Engine:
 
     def command(self, program: str, *arguments: str) -> list[str]:
         extra = ["--cgroup-manager", "cgroupfs"] if program == "podman" else []
-        return [program, *extra, "--storage-driver", "overlay", *self._store, *arguments]
+        return [program, *extra, "--storage-driver", "vfs", *self._store, *arguments]
 
     def do(self, program: str, *arguments: str, timeout_s: float = 900) -> str:
         done = subprocess.run(
@@ -49,45 +56,108 @@ class Engine:
         return done.stdout.strip()
 
 
-@pytest.fixture
-def engine(tmp_path: Path) -> Iterator[Engine]:
+@pytest.fixture(scope="module")
+def engine() -> Iterator[Engine]:
     """An engine that holds the base and the image built from the checkout's own Dockerfile."""
     if os.geteuid() != 0:
         cannot("images are built as root here")
-    for program in ("buildah", "podman", "runc", "mmdebstrap"):
+    for program in ("buildah", "mmdebstrap"):
         require(program)
-    base = tmp_path / "base.tar"
-    packages = "--include=python3.11,python3.11-venv,ca-certificates"
-    subprocess.run(
-        ["mmdebstrap", "--quiet", "--variant=minbase", packages, "bookworm", str(base)],
-        check=True,
-        timeout=900,
-    )
-    run = tempfile.mkdtemp()  # podman takes no long path here
-    engine = Engine(tmp_path / "images", run)
-    work = engine.do("buildah", "from", "scratch")
-    engine.do("buildah", "add", "--quiet", work, str(base), "/")
-    root = Path(engine.do("buildah", "mount", work))
-    (root / "usr/bin/python").symlink_to("python3.11")
-    engine.do("buildah", "umount", work)
-    engine.do("buildah", "commit", "--quiet", work, BASE)
-    context = tmp_path / "context"
-    ignored = shutil.ignore_patterns("__pycache__", ".git", ".venv", "data", ".*_cache")
-    shutil.copytree(ROOT, context, ignore=ignored)
-    trust = [f"--volume={path}:{path}:ro" for path in TRUST if Path(path).exists()]
-    build = ["bud", "--pull-never", "--network", "host", "--format", "docker", *trust]
-    engine.do("buildah", *build, "--tag", IMAGE, str(context))
-    yield engine
-    subprocess.run(engine.command("podman", "rmi", "--all", "--force"), check=False)
-    # The store of images is mounted onto itself, and would stay so.
-    subprocess.run(["umount", "--lazy", str(tmp_path / "images/overlay")], check=False)
-    shutil.rmtree(run, ignore_errors=True)
+    # podman needs a short path, and the images are too large to retain after a failure.
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = Path(temporary)
+        folder.chmod(0o755)  # apt downloads as another user
+        base = folder / "base.tar"
+        include = "--include=python3.11,python3.11-venv,python-is-python3,ca-certificates"
+        subprocess.run(
+            [
+                "mmdebstrap",
+                "--quiet",
+                "--variant=essential",
+                f"{include},passwd",
+                "bookworm",
+                str(base),
+            ],
+            check=True,
+            timeout=900,
+        )
+        engine = Engine(folder / "images", str(folder / "run"))
+        work = engine.do("buildah", "from", "scratch")
+        engine.do("buildah", "add", "--quiet", work, str(base), "/")
+        base.unlink()
+        engine.do("buildah", "config", "--env", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", work)
+        engine.do("buildah", "commit", "--quiet", "--rm", work, BASE)
+        trust = [f"--volume={path}:{path}:ro" for path in TRUST if Path(path).exists()]
+        build = ["bud", "--pull-never", "--network", "host", "--format", "docker", *trust]
+        engine.do("buildah", *build, "--tag", IMAGE, str(ROOT))
+        yield engine
+
+
+@pytest.fixture(scope="module")
+def container(engine: Engine) -> str:
+    return engine.do("buildah", "from", "--pull-never", IMAGE)
+
+
+@pytest.mark.release
+def test_the_image_has_the_pinned_dependencies(engine: Engine, container: str) -> None:
+    listed = engine.do("buildah", "run", container, "pip", "list", "--format=json")
+    installed = {canonicalize_name(each["name"]): each["version"] for each in json.loads(listed)}
+    pins = dict(line.split("==") for line in (ROOT / "constraints.txt").read_text().split())
+    assert installed.pop("hexhub") == __version__
+    assert {"aiobotocore", "opentelemetry-sdk"} <= installed.keys()
+    from_venv = {"pip", "setuptools"}
+    assert {name for name, found in installed.items() if pins.get(name) != found} <= from_venv
+
+
+@pytest.mark.release
+def test_a_package_is_published_to_the_image(
+    engine: Engine, container: str, tmp_path: Path
+) -> None:
+    image = json.loads(engine.do("buildah", "inspect", "--type=image", IMAGE))["Docker"]
+    port, cluster_port = free_ports(2)
+    settings = [f"PORT={port}", f"CLUSTER_PORT={cluster_port}", "HEXHUB_HOST=127.0.0.1"]
+    settings += ["UPSTREAM_ENABLED=false", "HEXHUB_README_PICTURES=false"]
+
+    inside = ["run", "--network=host", *(f"--env={each}" for each in settings), container]
+    serve = engine.command("buildah", "run", "--isolation=chroot", *inside[1:])
+    serve += image["config"]["Cmd"]
+    log = tmp_path / "log"
+    with log.open("wb") as output:
+        node = subprocess.Popen(
+            serve, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
+        )
+
+    def is_ready() -> bool:
+        assert node.poll() is None, log.read_text()
+        with contextlib.suppress(OSError):
+            return request(port, "GET", "/health/ready").status == 200
+        return False
+
+    try:
+        until(is_ready, "the node is ready")
+        assert engine.do("buildah", *inside, *image["config"]["Healthcheck"]["Test"][1:]) == "ok"
+        assert engine.do("buildah", *inside, "id", "-u") == "10001"
+        hexhub = ("buildah", *inside, "hexhub")
+        engine.do(*hexhub, "user", "create", "mara", "--email=mara@example.org", "--admin")
+        options = ("--user=mara", "--permission=api:write", "--json")
+        key = json.loads(engine.do(*hexhub, "key", "create", "ci", *options))["secret"]
+        files = packages.mix_project("oak", "1.0.0")
+        tarball = packages.tarball("oak", "1.0.0", files)
+        headers = {"content-type": "application/octet-stream"}
+        response = request(port, "POST", "/api/publish", key=key, body=tarball, headers=headers)
+        assert response.status == 201, response.body
+        assert request(port, "GET", "/tarballs/oak-1.0.0.tar").body == tarball
+    finally:
+        node.terminate()
+        node.wait(60)
 
 
 @pytest.mark.long
 def test_the_image_runs_as_nobody_on_a_read_only_root_and_drains_on_sigterm(
     engine: Engine, tmp_path: Path
 ) -> None:
+    for program in ("podman", "runc"):
+        require(program)
     image = json.loads(engine.do("podman", "inspect", IMAGE))[0]
     config = image["Config"]
     assert (config["User"], config["Cmd"]) == ("10001:10001", ["hexhub", "serve"])
@@ -98,6 +168,7 @@ def test_the_image_runs_as_nobody_on_a_read_only_root_and_drains_on_sigterm(
     (port,) = free_ports(1)
     limits = ["--ulimit", "nofile=4096:4096", "--ulimit", "nproc=4096:4096"]
     settings = ["--env", f"PORT={port}", "--env", "HEXHUB_PLAIN_HTTP=true"]
+    settings += ["--env", "UPSTREAM_ENABLED=false", "--env", "HEXHUB_README_PICTURES=false"]
     name = f"hexhub-{port}"
     run = ["run", "--rm", "--pull", "never", "--name", name, "--runtime", "runc", "--read-only"]
     # What looks after health checks is systemd, which need not run here; it is tried below.
