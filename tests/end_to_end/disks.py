@@ -56,6 +56,10 @@ class BreakingDisk:
     def mend(self) -> None:
         """Unmount, check and mount it again."""
         subprocess.run(["umount", str(self.folder)], check=True)
+        # A mount namespace that another test created meanwhile still holds the failed file system,
+        # and mounting the same image would share it.
+        failed, self._image = self._image, self._image.with_suffix(".repaired")
+        subprocess.run(["cp", "--sparse=always", failed, self._image], check=True)
         checked = subprocess.run(["fsck.ext4", "-fy", str(self._image)], capture_output=True)
         assert checked.returncode in (0, 1), checked
         self.mount()

@@ -98,7 +98,7 @@ def test_what_was_accepted_before_sigterm_is_finished(node: RunningNode) -> None
         assert node.request("GET", f"/api/packages/package_{number}").status == 200
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_client_that_never_ends_does_not_keep_a_node_from_stopping(node: RunningNode) -> None:
     """SIGTERM drains for thirty seconds and not for ever; compose and systemd grant thirty-five."""
     key = node.create_key("mara", "api")
@@ -115,7 +115,7 @@ def test_a_client_that_never_ends_does_not_keep_a_node_from_stopping(node: Runni
         assert '"stopped"' in node.log_text()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_no_request_that_reached_the_node_fails_when_it_is_stopped_under_load(
     node: RunningNode,
 ) -> None:
@@ -227,7 +227,7 @@ def cpu_seconds(node: RunningNode) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_thousand_readers_that_do_not_read_cost_little_and_harm_nobody(
     node: RunningNode, record_property: Callable[[str, object], None]
 ) -> None:
@@ -256,7 +256,7 @@ def test_a_thousand_readers_that_do_not_read_cost_little_and_harm_nobody(
 HEAD = "POST {} HTTP/1.1\r\nHost: hub\r\nUser-Agent: slow\r\nContent-Type: {}\r\nContent-Length: {}\r\n"
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_thousand_writers_that_hardly_write_cost_little_and_harm_nobody(
     node: RunningNode, record_property: Callable[[str, object], None]
 ) -> None:
@@ -305,7 +305,7 @@ def test_a_thousand_writers_that_hardly_write_cost_little_and_harm_nobody(
     assert node.request("GET", "/health").status == 200
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_node_without_descriptors_comes_back(node: RunningNode) -> None:
     """Who is connected is served meanwhile, and afterwards everything works as before."""
     key = node.create_key("mara", "api")
@@ -341,7 +341,7 @@ def test_a_node_without_descriptors_comes_back(node: RunningNode) -> None:
     kept.close()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_node_that_is_killed_while_it_makes_its_tables_anew_has_all_of_them(
     node: RunningNode,
 ) -> None:

@@ -38,7 +38,7 @@ class Clock:
         new.rename(self._file)
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_node_goes_on_when_its_clock_jumps_forth_and_back(tmp_path: Path) -> None:
     clock = Clock(tmp_path / "clock")
     node = RunningNode(tmp_path, clock.settings)
@@ -75,7 +75,7 @@ def test_a_node_goes_on_when_its_clock_jumps_forth_and_back(tmp_path: Path) -> N
         assert node.stop() == 0
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_member_whose_clock_jumps_takes_writes_and_serves_nothing_that_was_revoked(
     tmp_path: Path,
 ) -> None:

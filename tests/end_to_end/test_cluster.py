@@ -225,7 +225,7 @@ def test_without_a_quorum_a_node_reads_and_says_that_it_cannot_write(
     assert private.status == 503
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_without_a_quorum_rebar3_fetches_with_a_known_key_and_gives_up_with_another(
     three: Members, mara: str, tmp_path: Path
 ) -> None:

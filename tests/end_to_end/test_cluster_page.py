@@ -16,7 +16,7 @@ from tests.support.members import until
 from tests.support.node import ROOT
 from tests.support.own_network import own_network
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 PAGE = (ROOT / "docs" / "operations" / "cluster.md").read_text("utf-8")
 ON_ONE_MACHINE, ON_THREE = (text for _, text in blocks(PAGE, "## Create a cluster"))

@@ -108,7 +108,7 @@ def breaking_disk(tmp_path: Path) -> Iterator[BreakingDisk]:
     disk.close()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_disk_that_became_read_only_serves_reads_until_it_is_mended(
     tmp_path: Path, breaking_disk: BreakingDisk
 ) -> None:
@@ -151,7 +151,7 @@ def test_a_disk_that_became_read_only_serves_reads_until_it_is_mended(
         assert node.stop() == 0
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_member_with_a_read_only_disk_serves_reads_while_the_others_take_writes(
     tmp_path: Path,
 ) -> None:

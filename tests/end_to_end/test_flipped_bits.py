@@ -33,7 +33,7 @@ def counted(node: RunningNode, name: str) -> int:
     return int(float(value))
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_member_repairs_it_from_a_peer(tmp_path: Path) -> None:
     (tmp_path / "cluster").mkdir()
     members = start(tmp_path / "cluster", 3)
@@ -60,7 +60,7 @@ def test_a_member_repairs_it_from_a_peer(tmp_path: Path) -> None:
         members.stop()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_node_repairs_its_copy_from_the_bucket(tmp_path: Path, bucket: dict[str, str]) -> None:
     node = RunningNode(tmp_path, {**bucket, "STORAGE_TYPE": "hybrid"})
     try:
@@ -77,7 +77,7 @@ def test_a_node_repairs_its_copy_from_the_bucket(tmp_path: Path, bucket: dict[st
         node.stop()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_lone_node_serves_none_of_it_and_says_so_until_it_is_put_back_from_a_backup(
     tmp_path: Path,
 ) -> None:

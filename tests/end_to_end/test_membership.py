@@ -52,7 +52,7 @@ def _healthy(count: int, *nodes: MemberNode) -> None:
     until(lambda: all(node.healthy_among(count) for node in nodes), f"{count} members")
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_one_node_with_data_becomes_three_and_they_come_and_go(lone: Members) -> None:
     first, second, third = lone.nodes
     assert second.command("cluster", "join", _address(first)) == f"joined {_address(first)}"
@@ -136,7 +136,7 @@ def test_fresh_nodes_on_one_machine_meet_without_any_list(tmp_path: Path) -> Non
         nodes.stop()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_member_that_was_removed_while_away_knows_that_it_is_out(lone: Members) -> None:
     first, second, third = lone.nodes
     for node in (second, third):
@@ -150,7 +150,7 @@ def test_a_member_that_was_removed_while_away_knows_that_it_is_out(lone: Members
     _healthy(2, first, third)
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_without_the_secret_or_with_a_name_that_is_taken_nobody_joins(
     lone: Members, tmp_path: Path
 ) -> None:

@@ -311,7 +311,7 @@ def test_an_export_that_was_changed_on_the_way_is_refused(
         assert inside.stop() == 0
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_rule_holds_in_every_process_of_a_node_from_the_moment_that_it_is_set(
     upstream: RunningNode, upstream_key: Path, tmp_path: Path
 ) -> None:
@@ -337,7 +337,7 @@ def _nothing_is_left_of(node: RunningNode, path: str) -> None:
     assert list((Path(node.environment["DATA_DIR"]) / "spool").iterdir()) == []
 
 
-@pytest.mark.long
+@pytest.mark.release
 @pytest.mark.parametrize("path", ["/packages/fir", "/tarballs/fir-1.0.0.tar"])
 def test_rebar3_fails_when_the_upstream_is_killed_in_mid_fetch_and_goes_on_when_it_is_back(
     node: RunningNode,

@@ -18,7 +18,7 @@ from tests.support.members import Members
 from tests.support.node import RunningNode
 from tests.support.packages import rebar3_project, tarball
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 NAMES = ["soil", "moss", "fern", "pine"]
 

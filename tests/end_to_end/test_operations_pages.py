@@ -27,7 +27,7 @@ def lines(page: str) -> list[str]:
     return [line for block in blocks for line in block.splitlines() if line.startswith("hexhub ")]
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_the_lines_on_installing_and_storage_do_what_the_pages_say(
     tmp_path: Path, bucket: Mapping[str, str]
 ) -> None:

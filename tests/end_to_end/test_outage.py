@@ -73,8 +73,8 @@ class Way:
             target.shutdown(socket.SHUT_RDWR)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("kind", ["s3", "hybrid"])
+@pytest.mark.release
+@pytest.mark.parametrize("kind", ["s3", pytest.param("hybrid", marks=pytest.mark.long)])
 def test_nothing_is_lost_or_half_published_when_the_bucket_is_away(
     tmp_path: Path, bucket: Mapping[str, str], kind: str
 ) -> None:

@@ -254,7 +254,6 @@ def test_promotion_and_demotion_move_the_objects(stack, tmp_path):
     cluster.publish(replica, "later")
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("storage", ["s3", "local"])
 def test_evicted_tarballs_are_fetched_again(stack, tmp_path, storage):
     settings = start_minio(stack, tmp_path / "minio").settings if storage == "s3" else {}
@@ -271,7 +270,6 @@ def test_evicted_tarballs_are_fetched_again(stack, tmp_path, storage):
         until(lambda: len(list(cache.glob("??/*"))) == 1, "the cache is within its limit")
 
 
-@pytest.mark.long
 def test_a_replica_mirrors_with_and_without_its_voter(stack, tmp_path):
     (tmp_path / "upstream").mkdir()
     upstream = Cluster(stack, tmp_path / "upstream", 1, {})

@@ -29,7 +29,7 @@ from tests.support.node import ROOT, RunningNode, request
 from tests.support.own_network import own_network
 from tests.support.packages import mix_project, rebar3_project, tarball
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 PAGE = (ROOT / "docs" / "mirror.md").read_text()
 START, CLIENTS = "./scripts/cluster.sh start", "mix local.hex"
@@ -218,6 +218,7 @@ def test_over_an_air_gap(lab: Lab, hub: Hub) -> None:
     assert lab.way.requests.total() == 0
 
 
+@pytest.mark.long  # skipped with the Elixir version that CI installs
 def test_builds_of_somebody_who_is_not_trusted_are_refused_by_mix(lab: Lab, hub: Hub) -> None:
     stranger = Machine(lab.folder / "stranger", lab.folder, {})
     if not stranger.verifies_build_lists():

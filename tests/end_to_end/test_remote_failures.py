@@ -98,7 +98,6 @@ def test_without_a_quorum_status_works_and_backups_do_not(start_site, tmp_path, 
     assert ("no quorum" in status, "public status" in status) == (True, True), status
 
 
-@pytest.mark.long
 def test_a_job_is_lost_when_its_node_is_killed(start_site, monkeypatch):
     monkeypatch.setattr(members.MemberNode, "program", ("-c", ENDLESS_COMPACTION + members.PATIENT))
     monkeypatch.setattr("tests.support.nursery.may_copy", lambda *_: False)

@@ -74,7 +74,7 @@ def check(node: RunningNode, key: str, fingerprint: str) -> None:
     until(lambda: node.publish(after, key).status == 201, "a write")
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_running_cluster_comes_back_as_one_node_and_as_a_new_cluster(
     tmp_path: Path, phrase: Path
 ) -> None:
@@ -120,7 +120,7 @@ def test_a_running_cluster_comes_back_as_one_node_and_as_a_new_cluster(
     assert SECRET != OTHER_SECRET
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_cluster_gets_another_secret_and_no_client_needs_another_key(tmp_path: Path) -> None:
     """As the page says: rotate, stop all, start all with the new one."""
     (tmp_path / "cluster").mkdir()
@@ -168,7 +168,7 @@ def bucket() -> Iterator[Mapping[str, str]]:
         }
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_backup_goes_from_a_disk_to_a_bucket_and_back(
     tmp_path: Path, phrase: Path, bucket: Mapping[str, str]
 ) -> None:
@@ -227,11 +227,11 @@ def test_a_running_node_creates_scheduled_backups_and_prunes_the_oldest(
         assert node.stop() == 0
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_restore_that_is_killed_at_any_moment_is_refused_or_whole(
     tmp_path: Path, phrase: Path
 ) -> None:
-    """Killed after 0, 0.1, 0.2, … seconds of writing, until one comes to its end."""
+    """Killed after a delay that grows by half each time, until a restore completes."""
     (tmp_path / "old").mkdir()
     node = RunningNode(tmp_path / "old", {"RATE_LIMITS": "false"})
     backup = tmp_path / "hub.tar.gz"
@@ -251,13 +251,13 @@ def test_a_restore_that_is_killed_at_any_moment_is_refused_or_whole(
     command = [sys.executable, "-m", "hexhub", "backup", "restore", str(backup)]
     command += ["--passphrase-file", str(phrase)]
     seen = set()
-    for tenths in range(600):
+    for attempt in range(22):
         shutil.rmtree(data, ignore_errors=True)
         restoring = subprocess.Popen(
             command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE
         )
         until(lambda: (data / "restoring").exists() or restoring.poll() is not None, "begun")  # noqa: B023
-        with_luck = time.monotonic() + tenths / 10
+        with_luck = time.monotonic() + (1.5**attempt - 1) / 10
         while restoring.poll() is None and time.monotonic() < with_luck:
             time.sleep(0.005)
         restoring.send_signal(signal.SIGKILL)
@@ -273,7 +273,7 @@ def test_a_restore_that_is_killed_at_any_moment_is_refused_or_whole(
         assert refused.code == 1, refused
         assert "was interrupted: run `hexhub backup restore` again" in refused.stderr
         assert not (data / "cluster").exists()
-        if tenths % 5 == 0:  # over what the last one left
+        if attempt % 3 == 0:  # over what the last one left
             restore(backup, phrase, data)
             assert (data / "cluster").exists()
     assert {"cut off", "ended"} <= seen

@@ -11,7 +11,7 @@ from tests.support import members
 from tests.support.issuer import issuing_beside
 from tests.support.packages import rebar3_project, tarball
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 HUB = "https://hub.example.org"
 TOKEN = "/api/trusted-publishing/token"

@@ -22,7 +22,7 @@ from tests.hexhub.formats.test_osv import advisory
 from tests.support.node import ROOT, RunningNode
 from tests.support.packages import mix_project, tarball
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 PAGES = (
     "configuration-as-code",
@@ -39,6 +39,12 @@ PAGES = (
     "package-rules",
 )
 NEEDS_A_PROVIDER = ("hexhub user unlink", "hexhub sso scim-token")  # test_leavers has one
+UPSTREAM_RELEASES = (
+    ("jason", "1.4.0"),
+    ("jason", "1.4.5"),
+    ("plug", "1.16.0"),
+    ("rebar3_hex", "7.0.0"),
+)
 POLICY = {"repositories": [{"repository": "hexpm", "cooldown": "7d"}]}
 LOCK = '%{{"jason": {{:hex, :jason, "1.4.5", "{}", [:mix], [], "hexpm", "{}"}}}}\n'
 
@@ -81,9 +87,8 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     try:
         upstream.create_user("author")
         author = upstream.create_key("author", "api")
-        for version in ("1.4.0", "1.4.5"):
-            jason = tarball("jason", version, mix_project("jason", version))
-            upstream.must_publish(jason, author)
+        for name, version in UPSTREAM_RELEASES:
+            upstream.must_publish(tarball(name, version, mix_project(name, version)), author)
         pem = folder / "upstream.pem"
         pem.write_text(upstream.public_key())
         hub = RunningNode(folder / "hub", mirroring(upstream.url, pem))

@@ -196,7 +196,7 @@ def base(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     return releases.check_out(request.param, tmp_path / "base")
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_this_version_goes_on_where_the_one_before_ended(base: Path, tmp_path: Path) -> None:
     folder = tmp_path / "node"
     folder.mkdir()
@@ -232,12 +232,23 @@ def _everywhere(members: Members, key: str, written: list[str]) -> None:
         assert inner.body == package("inner")
 
 
-@pytest.mark.long
+def bases(*in_ci: str) -> pytest.MarkDecorator:
+    """Run a test from every earlier release. Those not named are in the `long` tier."""
+    params = [
+        pytest.param(
+            commit, id=name, marks=pytest.mark.release if name in in_ci else pytest.mark.long
+        )
+        for name, commit in releases.ALL.items()
+    ]
+    return pytest.mark.parametrize("base", params, indirect=True)
+
+
+@bases("third", "previous")
 def test_a_cluster_is_brought_to_this_version_member_by_member(base: Path, tmp_path: Path) -> None:
     _upgrade(tmp_path, base, ROOT)
 
 
-@pytest.mark.long
+@bases("previous")
 def test_a_cluster_is_brought_to_raised_numbers_member_by_member(
     base: Path, tmp_path: Path
 ) -> None:

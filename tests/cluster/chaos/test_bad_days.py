@@ -17,7 +17,7 @@ import pytest
 from cluster.files import free_bytes
 from tests.cluster.chaos.fleet import Clients, Fleet, Refused, Silent, fleet
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 CHANGES = 30
 DISK_BYTES = 64 << 20
@@ -75,7 +75,7 @@ async def changes(members: Fleet, chance: random.Random) -> str:
             return "hands over"
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.long)])
 async def test_members_come_and_go_under_load(tmp_path: Path, seed: int) -> None:
     chance = random.Random(seed)
     done: dict[str, int] = {}

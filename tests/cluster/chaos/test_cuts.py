@@ -131,7 +131,7 @@ async def test_one_cut_of_each_kind_after_the_other(tmp_path: Path, kind: Kind) 
         await flap(fleet, net, clients, 2)
 
 
-@pytest.mark.long
+@pytest.mark.release
 @pytest.mark.parametrize("leads", [True, False], ids=["leader", "follower"])
 @pytest.mark.parametrize("way", ["off", "deaf"])
 @every_kind
@@ -144,7 +144,7 @@ async def test_one_member_is_cut_until_it_has_answered(
         await cut_and_mend(fleet, net, clients, change, back, leads=leads, seconds=ANSWER_SECONDS)
 
 
-@pytest.mark.long
+@pytest.mark.release
 @every_kind
 async def test_a_link_that_flaps(tmp_path: Path, kind: Kind) -> None:
     async with cluster(tmp_path, kind) as (fleet, net, clients):

@@ -95,7 +95,7 @@ end
 """
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_mix_publishes_and_fetches_with_the_lines_of_its_tab(
     page: Page, hub: Filled, tmp_path: Path
 ) -> None:

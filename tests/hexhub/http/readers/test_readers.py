@@ -250,7 +250,7 @@ async def test_an_upload_through_a_reader_arrives(hub: TestHub, mara: Person) ->
         assert await status(connection, "/packages/upload") == 200
 
 
-@pytest.mark.long
+@pytest.mark.release
 async def test_silence_ends_a_connection(hub: TestHub, mara: Person) -> None:
     await readers(hub).drain(20.0)
     about = readers(hub)._about
