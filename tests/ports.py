@@ -10,6 +10,10 @@ import socket
 # that nothing slips in between asking and listening. Test processes that run side by side start
 # far from one another.
 _LOWEST, _HIGHEST = 10_000, 32_000
+# Each pytest worker has its own part, so that it cannot take the port of another's stopped node.
+_WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+_SPAN = (_HIGHEST - _LOWEST) // _WORKERS
+_FIRST = _LOWEST + int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:]) % _WORKERS * _SPAN
 _next = itertools.count(os.getpid() * 211)
 
 
@@ -17,7 +21,7 @@ def free_ports(count: int) -> list[int]:
     """Ports of the loopback that nobody listens on, all different."""
     found: list[int] = []
     while len(found) < count:
-        port = _LOWEST + next(_next) % (_HIGHEST - _LOWEST)
+        port = _FIRST + next(_next) % _SPAN
         with socket.socket() as probe:
             try:
                 probe.bind(("127.0.0.1", port))
