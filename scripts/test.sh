@@ -42,7 +42,8 @@ selects_tests() {
 options=() tier=default install=
 while :; do
   case ${1:-} in # the last -m overrides the one in pyproject.toml
-    --release) options+=(-m "(release or hypothesis) and not long") tier=release ;;
+    # A third worker, because many of these scenarios wait for real timers.
+    --release) options+=(-m "(release or hypothesis) and not long" -n 3) tier=release ;;
     --long) options+=(-m "long or not long") tier=release ;;
     --cov) options+=(--cov=hexhub --cov=cluster --cov-branch --cov-report=term:skip-covered) ;;
     --install) install=true ;;

@@ -64,7 +64,7 @@ def test_a_missing_client_that_cannot_be_installed_does_not_stop_the_tests(
 def test_release_and_coverage_options_combine(checkout):
     _, output, _ = checkout.run("test.sh", "--cov", "--release", "-x")
     assert "--cov-branch" in output
-    assert output.endswith(" -m (release or hypothesis) and not long -x\n")
+    assert output.endswith(" -m (release or hypothesis) and not long -n 3 -x\n")
 
 
 def test_installed_hex_clients_are_reported_and_not_installed_again(checkout, tmp_path):

@@ -31,7 +31,7 @@ from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 from tests.upgrade.write import PASSPHRASE, enable_controls, fill
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(600)]
 
 URL = f"s3://{BUCKET}/backups"
 

@@ -14,7 +14,7 @@ from tests.support.members import MemberNode, start, until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 LONG_AGO = datetime(2024, 1, 1, tzinfo=UTC)
 PINE = "/packages/pine"

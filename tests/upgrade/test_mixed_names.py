@@ -12,7 +12,7 @@ from tests.support.node import RunningNode
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 
 def finding_kinds(node, name):
