@@ -99,7 +99,9 @@ def settings_files_of(launch: Launch) -> list[Path]:
 
 
 def _parse(found: RawValue, about: Declaration) -> object:
-    seen = "" if about.secret else f", not {found.text[:_LONGEST_SHOWN]!r}"
+    _, _, after_scheme = found.text.partition("://")
+    is_secret = about.secret or "@" in after_scheme  # a URL may contain a password
+    seen = "" if is_secret else f", not {found.text[:_LONGEST_SHOWN]!r}"
     if re.search(r"[\x00-\x1f\x7f]", found.text):
         raise CannotStart(f"{found.label} must be one line without control characters{seen}")
     try:

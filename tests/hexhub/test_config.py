@@ -586,3 +586,9 @@ def test_the_key_of_another_upstream_must_be_given(environ: dict[str, str], unkn
 def test_a_key_that_is_no_header_is_refused_without_showing_it() -> None:
     said = refusal({"UPSTREAM_AUTH_KEY": "schlüssel"})
     assert said == "UPSTREAM_AUTH_KEY must be one line of ASCII characters"
+
+
+def test_a_rejected_url_is_not_quoted_with_its_password() -> None:
+    message = refusal({"HEXHUB_ADVISORIES_URL": "https://user:hunter2@feed.example/osv"})
+    assert message.startswith("HEXHUB_ADVISORIES_URL must")
+    assert "hunter2" not in message
