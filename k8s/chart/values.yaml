@@ -8,8 +8,7 @@ image:
   repository: hexhub
   # Set a version. With `latest`, the pods may run another version than the chart's.
   tag: latest
-  # If empty: Always for `latest` from a registry, and IfNotPresent otherwise.
-  pullPolicy: ""
+  pullPolicy: IfNotPresent
   pullSecrets: []
 
 # The number of voters: 1 or 3. A three-node cluster tolerates one node failure.
@@ -46,8 +45,8 @@ secrets:
   # An existing Secret with the key secret_key_base and a key for each name in `secrets.settings`.
   # If empty, the chart creates one.
   existing: ""
-  # The initial root secret (openssl rand -hex 32). If empty, it is generated. Helm never replaces or
-  # deletes it. Back it up. With tools that only render, such as Argo CD, use `existing`.
+  # The initial root secret (openssl rand -hex 32). If empty, it is generated. Helm never replaces
+  # it. Back it up. With tools that only render, such as Argo CD, use `existing`.
   secretKeyBase: ""
   generate: true
   # Secret settings. With `existing`, only their names and the ports in their URLs are used.

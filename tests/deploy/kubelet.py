@@ -33,6 +33,19 @@ esac
 """
 
 
+def secret_files(namespace, volume):
+    """The files that a volume takes from Secrets. As in the kubelet, a later source wins."""
+    sources = [source["secret"] for source in volume.get("projected", {}).get("sources", ())]
+    if "secret" in volume:
+        sources.append({"name": volume["secret"]["secretName"]})
+    files = {}
+    for source in sources:
+        found = namespace.secret(source["name"])
+        assert found or source.get("optional"), f"the Secret {source['name']} is missing"
+        files |= found
+    return files
+
+
 @dataclass
 class Container:
     name: str
@@ -68,7 +81,7 @@ class Kubelet:
             self.ports(pod)
 
     def check(self):
-        """Raise the error that stopped the kubelet, such as a node's exit or a failed Job."""
+        """Raise the error that stopped the kubelet, such as a node's exit."""
         if self.task.done():
             self.task.result()
 
@@ -103,8 +116,8 @@ class Kubelet:
 
     def _status(self, pod, container):
         code, ready = container.process.poll(), False
-        if pod["spec"]["restartPolicy"] == "Never" and not code:
-            return {"phase": "Running" if code is None else "Succeeded"}
+        if pod["spec"]["restartPolicy"] == "Never":
+            return {"phase": {None: "Running", 0: "Succeeded"}.get(code, "Failed")}
         assert code is None, f"{container.name} exited with {code}\n{self.logs()}"
         path = pod["spec"]["containers"][0]["readinessProbe"]["httpGet"]["path"]
         with suppress(OSError, http.client.HTTPException):
@@ -143,11 +156,7 @@ class Kubelet:
             folder = self.folder / "volumes" / found["metadata"]["uid"]
             folder.mkdir(parents=True, exist_ok=True)
             return folder
-        files = {}
-        if "secret" in volume:
-            files = self.namespace.secret(volume["secret"]["secretName"])
-        for source in volume.get("projected", {}).get("sources", ()):
-            files |= self.namespace.secret(source["secret"]["name"])
+        files = secret_files(self.namespace, volume)
         folder = root / volume["name"]
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir()

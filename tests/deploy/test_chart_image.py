@@ -19,18 +19,12 @@ def container(values):
     return pod(values)["spec"]["containers"][0]
 
 
-@pytest.mark.parametrize(
-    ("image", "policy"),
-    [
-        ({}, "IfNotPresent"),
-        ({"repository": "localhost/hexhub"}, "IfNotPresent"),
-        ({"repository": "registry.example.com/hexhub"}, "Always"),
-        ({"repository": "registry.example.com/hexhub", "tag": "0.4.0"}, "IfNotPresent"),
-        ({"repository": "registry.example.com/hexhub", "pullPolicy": "Never"}, "Never"),
-    ],
-)
-def test_only_latest_from_a_registry_is_pulled_again(image, policy):
-    assert container({"image": image})["imagePullPolicy"] == policy
+@pytest.mark.parametrize("repository", ["hexhub", "registry.example.com/hexhub"])
+def test_latest_is_pulled_again_only_on_request(repository):
+    """A preloaded image cannot be pulled, and a newer one migrates the data irreversibly."""
+    image = {"repository": repository}
+    assert container({"image": image})["imagePullPolicy"] == "IfNotPresent"
+    assert container({"image": image | {"pullPolicy": "Always"}})["imagePullPolicy"] == "Always"
 
 
 def test_each_release_changes_the_pod_template():

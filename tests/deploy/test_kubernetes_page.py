@@ -167,8 +167,16 @@ def test_installation_restore_and_scaling(operator):
     )
     operator.wait_until_ready()
     assert operator.get("hexhub-0", "/public_key") != public_key
-    for block in section("Restore a backup"):
-        operator.shell(block.replace("s3://hexhub-backups/production", "/backups"))
+    restore, start, take_over = section("Restore a backup")
+    url = "s3://hexhub-backups/production"
+    wrong = "/backups,restore.passphraseFile=/run/secrets/hexhub/secret_key_base"
+    output = operator.shell(restore.replace(url, wrong))
+    assert "Failed" in output.splitlines()
+    assert "passphrase" in output
+    output = operator.shell(restore.replace(url, "/backups"))
+    assert "Complete" in output.splitlines(), output
+    for block in (start, take_over):
+        operator.shell(block)
         operator.wait_for_package()
     assert operator.get("hexhub-2", "/public_key") == public_key
 

@@ -8,6 +8,7 @@ import shlex
 
 import pytest
 
+from tests.deploy.kubelet import secret_files
 from tests.deploy.test_chart import CHART
 
 pytestmark = pytest.mark.release
@@ -44,6 +45,11 @@ class Release:
 
     def pod(self):
         return self.namespace.get("statefulsets/hexhub")["spec"]["template"]
+
+    def mounted_secret(self):
+        """The root secret with which a pod would start."""
+        (volume,) = (each for each in self.pod()["spec"]["volumes"] if each["name"] == "secret")
+        return secret_files(self.namespace, volume)["secret_key_base"]
 
 
 @pytest.fixture
@@ -108,7 +114,34 @@ def test_a_given_secret_survives_and_a_retired_one_is_refused(release, released_
     assert not re.search(f"{OLD}|{NEW}", error)
     release.upgrade("--reuse-values", "--set=secrets.secretKeyBase=")
     release.helm("rollback", "2")
-    assert release.root_secret() == NEW
+    assert release.root_secret() == release.mounted_secret() == NEW
+
+
+@pytest.mark.parametrize("patching", ["default", "client side"])
+def test_a_rollback_from_an_older_chart_keeps_the_secret(
+    release, released_charts, client_side, patching
+):
+    if not client_side:
+        pytest.skip("Helm 3 cannot roll back to an older chart")
+    options = client_side if patching == "client side" else []
+    given = f"--set=secrets.secretKeyBase={OLD},secrets.generate=false"
+    release.helm("install", released_charts["0.3.0"], given, *options)
+    release.upgrade("--reuse-values")
+    release.upgrade("--reset-values")
+    for revision in "1213":
+        release.helm("rollback", revision)
+        assert release.mounted_secret() == OLD, revision
+    release.upgrade("--reset-values")
+    assert release.root_secret() == OLD
+
+
+def test_an_upgrade_without_hooks_keeps_the_secret(release, released_charts):
+    given = f"--set=secrets.secretKeyBase={OLD},secrets.generate=false"
+    release.helm("install", released_charts["0.3.0"], given, SMTP)
+    release.upgrade("--reuse-values", "--no-hooks")
+    assert release.mounted_secret() == OLD
+    release.upgrade("--reuse-values", "--set=secrets.secretKeyBase=")
+    assert release.root_secret() == OLD
 
 
 def test_an_older_chart_can_be_installed_again(release, released_charts):

@@ -2,12 +2,6 @@
 {{ .Values.image.repository }}:{{ .Values.image.tag }}
 {{- end }}
 
-{{/* A machine's cached `latest` may be of any age. An image without a registry cannot be pulled. */}}
-{{- define "hexhub.pullPolicy" -}}
-{{- $hasRegistry := and (contains "/" .Values.image.repository) (not (hasPrefix "localhost/" .Values.image.repository)) -}}
-{{ .Values.image.pullPolicy | default (ternary "Always" "IfNotPresent" (and $hasRegistry (eq .Values.image.tag "latest"))) }}
-{{- end }}
-
 {{/* The HexHub version in the image tag. Empty for a tag such as `latest`. */}}
 {{- define "hexhub.taggedVersion" -}}
 {{ regexFind `^v?[0-9]+\.[0-9]+\.[0-9]+` .Values.image.tag | trimPrefix "v" }}

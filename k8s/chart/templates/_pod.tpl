@@ -29,7 +29,7 @@
 {{/* `.node` names the node, if the pod has another name. */}}
 {{- define "hexhub.container" }}
           image: {{ include "hexhub.image" . }}
-          imagePullPolicy: {{ include "hexhub.pullPolicy" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
           envFrom:
             - configMapRef: {name: {{ .Values.name }}}
           env:
@@ -82,12 +82,21 @@
 {{/* Every volume except `data`. */}}
 {{- define "hexhub.volumes" }}
         - name: secret
-{{- if and .Values.secrets.settings (not .Values.secrets.existing) }}
+{{- $hasFallback := include "hexhub.fallbackRootSecret" . }}
+{{- if or $hasFallback (and .Values.secrets.settings (not .Values.secrets.existing)) }}
           projected:
             defaultMode: 0440
             sources:
+{{- if $hasFallback }}
+              # A later source overrides the keys of an earlier one.
+              - secret: {name: {{ include "hexhub.fallbackSecret" . }}, optional: true}
+              - secret: {name: {{ include "hexhub.secret" . }}, optional: true}
+{{- else }}
               - secret: {name: {{ include "hexhub.secret" . }}}
+{{- end }}
+{{- if .Values.secrets.settings }}
               - secret: {name: {{ include "hexhub.settingsSecret" . }}}
+{{- end }}
 {{- else }}
           secret: {secretName: {{ include "hexhub.secret" . }}, defaultMode: 0440}
 {{- end }}

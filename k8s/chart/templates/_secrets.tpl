@@ -17,7 +17,9 @@
 {{- define "hexhub.mountedSecret" -}}
 {{- range lookup "apps/v1" "StatefulSet" .Release.Namespace .Values.name | dig "spec" "template" "spec" "volumes" list -}}
 {{- if eq .name "secret" -}}
-{{- if .projected }}{{ (first .projected.sources).secret.name }}{{ else }}{{ (.secret).secretName }}{{ end -}}
+{{- $names := list (.secret).secretName -}}
+{{- range (.projected).sources }}{{ $names = append $names (.secret).name }}{{ end -}}
+{{ without (compact $names) (include "hexhub.fallbackSecret" $) | first }}
 {{- end -}}
 {{- end -}}
 {{- end }}
@@ -33,6 +35,24 @@ true
 {{- end -}}
 {{- end }}
 
+{{- define "hexhub.fallbackSecret" -}}
+{{ .Values.name }}-root-secret-fallback
+{{- end }}
+
+{{/*
+A copy of the root secret, for a release in which Helm can still delete the Secret NAME. A rollback to
+an older chart with `generate: false` removes that Secret's protection, and a rollback from there deletes
+it. So does an upgrade from there with --no-hooks. Pods read the copy only while NAME is missing.
+*/}}
+{{- define "hexhub.fallbackRootSecret" -}}
+{{- if not .Values.secrets.existing -}}
+{{- $copy := include "hexhub.storedRootSecret" (list .Release.Namespace (include "hexhub.fallbackSecret" .)) -}}
+{{- if or $copy (not .Values.secrets.generate) (include "hexhub.secretIsUnprotected" .) -}}
+{{ include "hexhub.storedRootSecret" (list .Release.Namespace .Values.name) | default .Values.secrets.secretKeyBase | default $copy }}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{/* Refuses values with which the pods would lose their root secret, or start with another one. */}}
 {{- define "hexhub.checkRootSecret" -}}
 {{- $namespace := .Release.Namespace -}}
@@ -40,20 +60,20 @@ true
 {{- $stored := include "hexhub.storedRootSecret" (list $namespace $name) -}}
 {{- $given := ternary "" (trim (.Values.secrets.secretKeyBase | default "")) (not (empty .Values.secrets.existing)) -}}
 {{- if and $given $stored (ne $given $stored) -}}
-{{- fail (printf "secrets.secretKeyBase differs from the root secret in the Secret %s, which Helm never replaces. To use the stored one, add --set secrets.secretKeyBase= and remove the value from your files. After a rotation, first write the new root secret to that Secret: see \"Rotate the root secret\" in docs/operations/kubernetes.md." $name) -}}
+{{- fail (printf "secrets.secretKeyBase differs from the root secret in the Secret %s, which Helm never replaces. To use the stored one, add --set secrets.secretKeyBase= and remove the value from your files. After a rotation, first write the new root secret to that Secret: see \"Rotate the root secret\" in docs/operations/kubernetes.md. For a new hub without data, first delete that Secret." $name) -}}
 {{- end -}}
 {{- if and (include "hexhub.secretIsUnprotected" .) (not $given) -}}
 {{- fail (printf "This upgrade would delete the Secret %s, which contains the root secret. First run: kubectl -n %s annotate secret %s helm.sh/resource-policy=keep" .Values.name $namespace .Values.name) -}}
 {{- end -}}
 {{- with $mounted := include "hexhub.mountedSecret" . -}}
 {{- $current := include "hexhub.storedRootSecret" (list $namespace $mounted) -}}
-{{- $next := $stored | default $given -}}
+{{- $next := $stored | default $given | default (include "hexhub.fallbackRootSecret" $) -}}
 {{- if and $current $next (ne $current $next) -}}
 {{- fail (printf "The pods use the root secret in the Secret %s, and the Secret %s would give them another one. To keep it, add --set secrets.existing=%s. If you rotated the root secret, first update or delete the Secret %s." $mounted $name $mounted $mounted) -}}
 {{- else if and $current (not $next) (not $.Values.secrets.existing) -}}
 {{- fail (printf "The pods use the root secret in the Secret %s, but these values do not name it. Add --set secrets.existing=%s, or --reuse-values." $mounted $mounted) -}}
 {{- else if and (not $next) $.Values.secrets.generate (not $.Values.secrets.existing) -}}
-{{- fail (printf "The Secret %s has no root secret, and a new one could not decrypt the data of this hub. Restore it from your copy: kubectl -n %s create secret generic %s --from-file=secret_key_base=FILE" $name $namespace $name) -}}
+{{- fail (printf "The Secret %s has no root secret, and a new one could not decrypt the data of this hub. Restore it from your copy: kubectl -n %s create secret generic %s --from-file=secret_key_base=FILE. If the hub was installed with --no-hooks and never started, put the output of `openssl rand -hex 32` into FILE." $name $namespace $name) -}}
 {{- end -}}
 {{- end -}}
 {{- end }}

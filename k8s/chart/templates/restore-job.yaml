@@ -4,7 +4,7 @@
 {{- fail "restore.from is only for `helm template`: see \"Restore a backup\" in docs/operations/kubernetes.md." }}
 {{- end }}
 {{- $name := print .Values.name "-restore" }}
-{{- $pod := dict "Values" .Values "pods" .Values "node" (print .Values.name "-0") }}
+{{- $pod := dict "Values" .Values "Release" .Release "pods" .Values "node" (print .Values.name "-0") }}
 {{- $passphraseFile := .Values.restore.passphraseFile | default (.Values.settings).HEXHUB_BACKUP_PASSPHRASE_FILE }}
 {{- if and (not $passphraseFile) (hasKey (.Values.secrets.settings | default dict) "HEXHUB_BACKUP_PASSPHRASE") }}
 {{- $passphraseFile = "/run/secrets/hexhub/HEXHUB_BACKUP_PASSPHRASE" }}
