@@ -6,6 +6,7 @@ import http.client
 import json
 import ssl
 import time
+from dataclasses import replace
 
 import click
 
@@ -57,6 +58,8 @@ def wait_for_health(options: Options, path: str, seconds: float) -> tuple[int, b
             if status == 200:
                 return status, body
         time.sleep(RETRY_S)
+        if not options.is_remote and not (options.local.service or options.local.running):
+            options = replace(options)  # select the node again: it registers its port on startup
     return request_health(options, path)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
@@ -26,15 +27,8 @@ from hexhub.config.launch import Launch, launch_of_process
 from hexhub.errors import CannotStart
 from hexhub.local import nodes
 
-PLACEMENT = (
-    "node_name",
-    "secret_key_base",
-    "storage_type",
-    "storage_path",
-    "s3_bucket",
-    "s3_bucket_path",
-    "aws_s3_host",
-)
+BUCKET = ("s3_bucket", "s3_bucket_path", "aws_s3_host")
+PLACEMENT = ("node_name", "secret_key_base", "storage_type", "storage_path", *BUCKET)
 """A node cannot use data that a command wrote with other values of these settings."""
 
 
@@ -201,8 +195,11 @@ class LocalNode:
             click.echo(f"hexhub: target: {self}", err=True)
             self._announced = True
 
-    def confirm_offline_change(self) -> None:
-        """As `confirm_target`, for a command that itself writes the node's data."""
+    def confirm_offline_change(self, *, strict: bool = False) -> None:
+        """As `confirm_target`, for a command that itself writes the node's data.
+
+        With `strict`, this shell must not contradict the service's defaults either.
+        """
         self.confirm_target(always=True)
         if not _is_same(self.config.data_dir, self.data_dir):
             names = f"{self}, {self.config.data_dir}"
@@ -214,7 +211,8 @@ class LocalNode:
         conflicts = [
             name
             for name in self._overridden
-            if name in PLACEMENT and self.own_config.sources[name] != DEFAULT
+            if name in PLACEMENT
+            and (self.own_config.sources[name] != DEFAULT or (strict and self._uses_default(name)))
         ]
         if conflicts:
             raise Failed(
@@ -222,6 +220,16 @@ class LocalNode:
                 f"unset the shell's value, or change the service's in {service_paths.SETTINGS}",
                 2,
             )
+
+    def _uses_default(self, name: str) -> bool:
+        """Whether the service would behave differently with this shell's value of a setting."""
+        own = self.own_config
+        if name in BUCKET:  # with local storage, they only locate a backup
+            return own.storage_type != "local"
+        if name == "secret_key_base" and (given := self.config.secret_key_base):
+            with suppress(OSError):
+                return own.secret_file.read_bytes().strip() != given.reveal().encode()
+        return True
 
 
 def select_node(shell: Shell, *, connects: bool = True) -> LocalNode:

@@ -13,9 +13,11 @@ import click
 from cluster import DataInUse
 from hexhub.backup import Header, InvalidBackup, Progress, access, read, replacement, restore
 from hexhub.cli import node_files
+from hexhub.cli.checks_local import DISK_BAD
 from hexhub.cli.failures import Failed
 from hexhub.cli.local_node import LocalNode, warn
-from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared
+from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared, service_paths
+from hexhub.errors import Unavailable
 from hexhub.local.mounts import mount_point
 from hexhub.storage.backends import adapt
 
@@ -37,7 +39,10 @@ class Restore:
         """Restore the backup. Raises InvalidBackup, Failed and the errors of `restore.restore`."""
         from hexhub.node import keyring
 
-        self.node.confirm_offline_change()
+        # Scripts for earlier releases export DATA_DIR, and may configure the service afterwards.
+        # They do not use --replace. Without a unit, the shell's settings may be a container's.
+        strict = not self.node.explicit or (self.replace and service_paths.UNIT.exists())
+        self.node.confirm_offline_change(strict=strict)
         config = self.node.config
         carried = read.decrypt_root_secret(backup.header, backup.secret, self.passphrase)
         replaces_secret = self.replace and carried is not None and _has_own_secret_file(config)
@@ -58,6 +63,8 @@ class Restore:
                 checked = await backup.verify(step)
             if self.dry_run:
                 return checked
+            if self.replace:
+                await _check_destination(config, checked)
         folders = [config.data_dir]
         inside = config.storage_path.resolve().is_relative_to(config.data_dir.resolve())
         if config.storage_type != "s3" and not inside:
@@ -106,6 +113,37 @@ class Restore:
                 return await restore.restore(backup, old, target, step)
         finally:
             await storage.close()
+
+
+async def _check_destination(config: Config, backup: read.Summary) -> None:
+    """Fail while the previous data is still in place, if the backup could not be written."""
+    from hexhub.node import components
+    from hexhub.storage.s3 import S3Storage
+
+    if config.storage_type != "local":
+        bucket = await S3Storage.connect(components.bucket_of(config))
+        try:
+            await bucket.check()
+        except Unavailable:
+            if not backup.header.tables_only:
+                raise
+        finally:
+            await bucket.close()
+    # Any other storage stays in place, and may already have the objects.
+    writes_everything = backup.header.tables_only or (
+        config.storage_type == "local"
+        and config.sources["storage_path"] == DEFAULT
+        and mount_point(config.storage_path) == mount_point(config.data_dir)
+    )
+    needed = backup.size if writes_everything else min(backup.size, DISK_BAD)
+    if config.data_dir.exists():
+        free = shutil.disk_usage(config.data_dir).free
+        if free < needed:
+            raise Failed(
+                f"nothing was changed: the backup needs at least {needed} bytes beside the existing "
+                f"data, but {config.data_dir} has {free} free. Free up space, or move the "
+                "existing data to another disk"
+            )
 
 
 def _has_own_secret_file(config: Config) -> bool:

@@ -45,7 +45,7 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     options.local.confirm_target()
     config = options.local.own_config
     file = config.secret_file
-    in_file = config.secret_key_base is None and file.is_file()
+    in_file = config.secret_key_base is None and os.path.isfile(file)  # false without access
     if in_file and not os.access(file.parent, os.W_OK):
         raise Failed(f"nothing was changed, because {file} cannot be replaced: use sudo", 4)
     if not yes:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import os
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -37,7 +38,8 @@ def find_home(environ: Mapping[str, str]) -> Path:
     if in_checkout():
         return _ROOT / "data"
     before = Path.cwd() / "data"
-    if any((before / "run").glob("*.lock")):
+    # `sudo -u` can leave a user in a directory that it cannot search, where `glob` would raise.
+    if os.path.isdir(before / "run") and any((before / "run").glob("*.lock")):
         return before
     return home_from_environment(environ)
 

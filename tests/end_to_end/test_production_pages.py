@@ -116,10 +116,11 @@ def test_production_page(hub):
 
 
 def test_rotation_page(hub):
-    hub.run("install -m 600 /var/lib/hexhub/secret /etc/hexhub/previous-secret")
+    previous = hub.run("cat /var/lib/hexhub/secret").stdout
     printed = "".join(hub.run(block).text for block in whole_page("secret-rotation.md"))
     secret = hub.run("cat /var/lib/hexhub/secret").stdout
     assert secret == hub.run("cat /etc/hexhub/new-secret").stdout
+    assert previous == hub.run("cat /etc/hexhub/previous-secret").stdout != secret
     assert secret.strip() not in printed + hub.run("cat /run/units/hexhub.log").stdout
     assert_serves(hub, hub.key)
     assert_private_files(hub)
@@ -159,8 +160,15 @@ def test_other_users_cannot_read_the_settings(hub):
     nobody = "cd /; HOME=/tmp setpriv --reuid=65534 --regid=65534 --clear-groups hexhub"
     refused = hub.try_run(f"{nobody} user list")
     assert (refused.code, "sudo" in refused.stderr) == (6, True)
+    refused = hub.try_run(f"{nobody} secret rotate --to-file /etc/passwd --yes")
+    assert (refused.code, "sudo" in refused.stderr) == (6, True)
     assert "sudo" in hub.run(f"{nobody} config show").stderr
     hub.run(f"{nobody} health ready")
+
+
+def test_service_user_can_run_commands_in_a_private_directory_of_root(hub):
+    user = "HOME=/var/lib/hexhub setpriv --reuid=hexhub --regid=hexhub --clear-groups"
+    assert "mara" in hub.run(f'cd "$(mktemp -d)"; {user} hexhub user list').stdout
 
 
 def test_offline_installation_and_recovery_on_a_new_machine(hub, shared, tmp_path):

@@ -9,6 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from hexhub.cli import health
 from hexhub.config import data_directories, load, service_paths
 from hexhub.local import nodes
 from tests.hexhub.cli.commands import operated, run
@@ -151,6 +152,20 @@ def test_running_node_supplies_its_environment(machine):
         assert found["ANONYMOUS_READ"] == "false"
         assert machine.settings(DATA_DIR=str(machine.home / "hub2"))["ANONYMOUS_READ"] == "true"
         assert machine.settings(PORT="4200")["NODE_NAME"] == "hex_hub1"
+
+
+def test_health_waits_for_the_port_that_a_starting_node_registers(machine, monkeypatch):
+    ports = []
+
+    def request_health(options, _):
+        ports.append(options.listening[1])
+        if len(ports) == 1:
+            machine.register(machine.home, machine.home / "hex_hub1", port=4200)
+        return (503 if len(ports) == 1 else 200), b"{}"
+
+    monkeypatch.setattr(health, "request_health", request_health)
+    assert machine.run("health", "ready", "--wait", "120").code == 0
+    assert ports == [4000, 4200]
 
 
 def test_misspelled_variable_of_the_service_is_a_warning(machine):

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
+import shutil
 from functools import partial
 
 import pytest
 
 from cluster.lock import hold_lock
+from hexhub.config import service_paths
+from hexhub.errors import CannotStart, Unavailable
+from hexhub.storage.s3 import S3Storage
 from tests.hexhub.cli.commands import operated, run
 
 pytestmark = pytest.mark.socket_only("restores on the local machine")
@@ -67,6 +72,59 @@ async def test_nothing_moves_unless_the_restore_can_proceed(restore, tmp_path, f
         output = await restore("--replace", *(["--dry-run"] if fault == "dry run" else []))
     assert output.code == {"running": 5, "dry run": 0}.get(fault, 7), output
     assert content(data) == before
+
+
+@pytest.mark.parametrize("external", [False, True])
+async def test_nothing_moves_without_space_for_the_backup(restore, tmp_path, monkeypatch, external):
+    before = content(tmp_path / "target")
+    full = shutil.disk_usage(tmp_path)._replace(free=100)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: full)
+    output = await restore("--replace", STORAGE_PATH=str(tmp_path / "objects") if external else "")
+    assert (output.code, "has 100 free" in output.err) == (1, True)
+    assert content(tmp_path / "target") == before
+
+
+@pytest.mark.parametrize("error", [CannotStart("no bucket"), Unavailable("no bucket", 5)])
+async def test_nothing_moves_without_the_bucket(restore, tmp_path, monkeypatch, error):
+    async def check(_):
+        raise error
+
+    before = content(tmp_path / "target")
+    monkeypatch.setattr(S3Storage, "check", check)
+    bucket = {"STORAGE_TYPE": "s3", "S3_BUCKET": "hub", "AWS_S3_HOST": "127.0.0.1"}
+    keys = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "key"}
+    output = await restore("--replace", **bucket, **keys)
+    assert (output.code, "no bucket" in output.err) == (1, True)
+    assert content(tmp_path / "target") == before
+
+
+@pytest.fixture
+def service(tmp_path, monkeypatch):
+    """Makes the target the systemd service, with default storage and a generated secret."""
+    data, unit = tmp_path / "target", tmp_path / "hexhub.service"
+    unit.write_text(f"[Service]\nUser={os.getuid()}\nEnvironment=DATA_DIR={data}\n")
+    monkeypatch.setattr(service_paths, "UNIT", unit)
+
+
+@pytest.mark.parametrize("name", ["STORAGE_PATH", "SECRET_KEY_BASE"])
+async def test_shell_cannot_contradict_the_defaults_of_the_service(
+    restore, service, tmp_path, name
+):
+    before = content(tmp_path / "target")
+    output = await restore("--replace", **{name: str(tmp_path / ("y" * 32))})
+    assert (output.code, f"set {name} differently" in output.err) == (2, True)
+    assert content(tmp_path / "target") == before
+
+
+async def test_shell_may_repeat_the_secret_and_locate_a_backup_bucket(restore, service):
+    output = await restore("--replace", SECRET_KEY_BASE="x" * 32, AWS_S3_HOST="127.0.0.1")
+    assert output.code == 0, output
+
+
+async def test_script_with_exported_data_directory_supplies_settings(restore, service, tmp_path):
+    shutil.rmtree(tmp_path / "target/cluster")
+    output = await restore(STORAGE_PATH=str(tmp_path / "objects"))
+    assert (output.code, "overrides STORAGE_PATH" in output.err) == (0, True)
 
 
 async def test_more_open_settings_are_reported(restore):
