@@ -42,6 +42,7 @@ from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import Bucket, S3Storage
+from hexhub.storage.s3_diagnosis import CREDENTIAL_KEYS, ENDPOINT_KEYS
 from hexhub.storage.spool import Spool
 
 JOURNALS = "arriving"
@@ -123,7 +124,12 @@ def backup_bucket_of(config: Config, url: S3Url) -> Bucket:
         raise CannotStart("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must be set together")
     if bucket != default:  # a KMS key belongs to one server, region and account
         bucket = replace(bucket, encryption="none", kms_key=None)
-    return replace(bucket, path_style=config.backup_s3_path_style)
+    inherited: frozenset[str] = frozenset()
+    if default.endpoint and not config.backup_s3_endpoint:
+        inherited |= ENDPOINT_KEYS
+    if default.access_key_id and not secret:
+        inherited |= CREDENTIAL_KEYS
+    return replace(bucket, path_style=config.backup_s3_path_style, inherited=inherited)
 
 
 def _bucket(config: Config, name: str, prefix: str) -> Bucket:

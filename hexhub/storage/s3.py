@@ -489,6 +489,7 @@ class S3Storage:
             with suppress(Unavailable):
                 async with self._time_limit(PROBE_TIMEOUT_S):
                     await self._probe()
+        self._diagnosis = self.diagnosis  # a past cause must not explain a later failure
         return not self._failing
 
     async def _fail_fast_during_outage(self) -> None:

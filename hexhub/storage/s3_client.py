@@ -51,6 +51,8 @@ class Bucket:
     encryption: str = "none"
     kms_key: str | None = None
     ca_file: Path | None = None
+    inherited: frozenset[str] = field(default=frozenset(), compare=False)
+    """The keys of `s3_diagnosis.BACKUP_SETTINGS` for which a backup uses the storage's settings."""
 
 
 def check_extra(storage_type: str, backup_dir: object = None) -> None:

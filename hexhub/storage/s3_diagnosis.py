@@ -48,6 +48,8 @@ BACKUP_SETTINGS = {
     "key_id": "HEXHUB_BACKUP_S3_ACCESS_KEY_ID",
     "secret_key": "HEXHUB_BACKUP_S3_SECRET_ACCESS_KEY",
 }
+ENDPOINT_KEYS = frozenset({"host", "endpoint", "use_http", "use_https"})
+CREDENTIAL_KEYS = frozenset({"key_id", "secret_key"})
 
 REGION_ERRORS = frozenset(
     {
@@ -120,7 +122,8 @@ _PLAIN_HTTP = {"WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TO
 def diagnose(error: BaseException, bucket: Bucket, settings: Mapping[str, str]) -> Diagnosis:
     """Explain an SDK error or a timeout. `settings` names the settings that configure `bucket`."""
     found = _diagnose_response(error, bucket) or _diagnose_connection(error, bucket)
-    return Diagnosis(found.cause, found.fix.format_map(settings))
+    names = {**settings, **{key: STORAGE_SETTINGS[key] for key in bucket.inherited}}
+    return Diagnosis(found.cause, found.fix.format_map(names))
 
 
 def _diagnose_response(error: BaseException, bucket: Bucket) -> Diagnosis | None:

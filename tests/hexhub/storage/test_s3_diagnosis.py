@@ -5,6 +5,7 @@ import re
 import socket
 from contextlib import asynccontextmanager
 from datetime import timedelta
+from types import SimpleNamespace
 
 import botocore.auth
 import pytest
@@ -12,7 +13,8 @@ import pytest
 from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.config import describe, load
 from hexhub.errors import CannotStart, Unavailable
-from hexhub.node.components import bucket_of
+from hexhub.formats.s3_url import S3Url
+from hexhub.node.components import backup_bucket_of, bucket_of
 from hexhub.storage import s3, s3_client, s3_diagnosis
 from hexhub.storage.s3 import S3Storage
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
@@ -209,6 +211,50 @@ async def test_the_backup_bucket_names_its_own_settings(connect):
     async with connect("http", {"AWS_S3_SCHEME": ""}, BackupBucket) as bucket:
         with pytest.raises(Unavailable, match="use http:// in HEXHUB_BACKUP_S3_ENDPOINT"):
             await bucket.list_markers()
+
+
+@pytest.mark.parametrize(
+    ("changes", "fix"),
+    [
+        ({"AWS_S3_SCHEME": "https"}, "set AWS_S3_SCHEME=http"),
+        ({"AWS_SECRET_ACCESS_KEY": "typo"}, "correct AWS_SECRET_ACCESS_KEY"),
+        (
+            {"HEXHUB_BACKUP_S3_ENDPOINT": "https://127.0.0.1:{port}"},
+            "use http:// in HEXHUB_BACKUP_S3_ENDPOINT",
+        ),
+        (
+            {"HEXHUB_BACKUP_S3_ACCESS_KEY_ID": USER, "HEXHUB_BACKUP_S3_SECRET_ACCESS_KEY": "typo"},
+            "correct HEXHUB_BACKUP_S3_SECRET_ACCESS_KEY",
+        ),
+    ],
+)
+async def test_a_backup_names_the_setting_that_is_in_effect(servers, tmp_path, changes, fix):
+    server = servers["http"]
+    changes = {name: text.format(port=server.port) for name, text in changes.items()}
+    config = load(server.settings | changes, checkout=tmp_path)
+    bucket = await BackupBucket.connect(backup_bucket_of(config, S3Url(BUCKET, "backups")))
+    try:
+        with pytest.raises(Unavailable, match=fix):
+            await bucket.list_markers()
+    finally:
+        await bucket.close()
+
+
+async def test_a_past_cause_does_not_explain_a_later_failure(connect, monkeypatch):
+    now = botocore.auth.get_current_datetime
+    async with connect("http", {}) as storage:
+        with monkeypatch.context() as skewed:
+            skewed.setattr(botocore.auth, "get_current_datetime", lambda: now() - timedelta(days=1))
+            assert not await storage.writable()
+        assert await storage.writable()
+
+        async def refuse(checksum):
+            raise Unavailable("the bucket belongs to another hub")
+
+        monkeypatch.setattr(storage.guard, "before_write", refuse)
+        with pytest.raises(Unavailable, match="another hub"):
+            await storage.put(SimpleNamespace(checksum=bytes(32)))
+        assert storage.diagnosis is None
 
 
 def test_every_named_setting_exists(tmp_path):
