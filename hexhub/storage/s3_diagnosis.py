@@ -135,6 +135,10 @@ def _diagnose_response(error: BaseException, bucket: Bucket) -> Diagnosis | None
         )
     if known := _BY_CODE.get(code or type(error).__name__):
         return known
+    if type(error).__name__ == "ParamValidationError" and "bucket name" in str(error):
+        return Diagnosis(
+            "the bucket name is invalid", "correct {bucket}: a bucket name contains no / or :"
+        )
     if not code:
         return None
     if code == "InvalidArgument" and "API port" in str(error):  # MinIO's console

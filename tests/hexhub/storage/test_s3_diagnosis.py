@@ -110,6 +110,8 @@ async def test_correct_settings_have_no_diagnosis(connect, server):
         ("https", {"HEXHUB_UPSTREAM_CA_FILE": ""}, "not trusted", "HEXHUB_UPSTREAM_CA_FILE"),
         ("https", {"AWS_S3_HOST": "s3.test"}, "another host name", "AWS_S3_HOST"),
         ("https", NAMED_HOST, "another host name", "AWS_S3_PATH_STYLE=true"),
+        ("http", {"S3_BUCKET": f"s3://{BUCKET}"}, "name is invalid", "S3_BUCKET"),
+        ("http", {"S3_BUCKET": f"{BUCKET}/prefix"}, "name is invalid", "S3_BUCKET"),
         ("http", {"HEXHUB_S3_ENCRYPTION": "aws:kms"}, "encryption", "HEXHUB_S3_ENCRYPTION"),
     ],
 )
