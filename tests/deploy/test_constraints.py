@@ -63,3 +63,15 @@ def test_aiohttp_is_capped_below_its_next_minor_version(pins):
     (aiohttp,) = (each for each in DECLARED if each.name == "aiohttp")
     pinned = Version(pins["aiohttp"])
     assert f"{pinned.major}.{pinned.minor + 1}.0" not in aiohttp.specifier
+
+
+def test_documented_installation_commands_use_the_constraints():
+    """The scripts refuse other versions, so an unconstrained download cannot be installed offline."""
+    command = re.compile(r"(?:pipx? (?:install|download|wheel)|uv tool install) [^`\n]+")
+    unconstrained = [
+        f"{page.name}: {found}"
+        for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md"))
+        for found in command.findall(page.read_text())
+        if "constraints.txt" not in found and "--no-index" not in found
+    ]
+    assert unconstrained == []
