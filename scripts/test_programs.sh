@@ -5,9 +5,9 @@
 # PROGRAM or PROGRAM:PACKAGE
 APT_PROGRAMS=(
   rebar3 chromium nginx haproxy caddy faketime curl git jq npm openssl groff:groff-base
-  systemd-analyze:systemd
+  systemd-analyze:systemd ip:iproute2
 )
-APT_RELEASE_PROGRAMS=(buildah mmdebstrap mkfs.ext4:e2fsprogs ip:iproute2)
+APT_RELEASE_PROGRAMS=(buildah mmdebstrap mkfs.ext4:e2fsprogs)
 CONDA_PROGRAMS=(gleam minio:minio-server helm:kubernetes-helm kubectl:kubernetes-client actionlint)
 CONDA_RELEASE_PROGRAMS=(
   kube-apiserver:kubernetes-server kube-controller-manager:kubernetes-server etcd prometheus
@@ -24,8 +24,8 @@ install_test_programs() {
   install_hex_clients
   [ "$1" = release ] || return 0
   install_apt_programs "${APT_RELEASE_PROGRAMS[@]}"
-  # The production page uses the Python of Debian, whose venv module is a separate package.
-  /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || install_apt_programs ensurepip:python3-venv
+  # The production page installs this package, which python3.N-venv alone does not satisfy.
+  dpkg -s python3-venv >/dev/null 2>&1 || install_apt_programs ensurepip:python3-venv
   install_conda_programs release-tools "${CONDA_RELEASE_PROGRAMS[@]}"
   install_newest_python
 }
