@@ -18,7 +18,7 @@ def checkout(tmp_path: Path) -> Checkout:
     copy.put_on_path("python3.11")
     for program in ("rebar3", "chromium", "nginx", "haproxy", "caddy", "faketime"):
         copy.put_on_path(program)
-    for program in ("curl", "git", "jq", "npm", "openssl", "groff", "systemd-analyze"):
+    for program in ("curl", "git", "jq", "npm", "openssl", "groff", "systemd-analyze", "ip"):
         copy.put_on_path(program)
     return copy
 
@@ -148,10 +148,17 @@ def test_other_runs_install_only_the_programs_of_the_default_tier(checkout, mach
     assert calls(machine)[-1] == "gleam minio-server kubernetes-helm kubernetes-client actionlint"
 
 
+def test_the_default_tier_installs_ip_for_its_network_namespaces(checkout, machine):
+    (checkout.bin / "ip").unlink()
+    assert checkout.run("test.sh")[0] == 0
+    assert calls(machine)[0] == "nginx iproute2"
+
+
 @pytest.mark.parametrize("tier", ["--release", "--long"])
 def test_slower_tiers_install_their_programs(checkout, machine, tier):
     assert checkout.run("test.sh", tier)[0] == 0
     assert any("buildah mmdebstrap" in each for each in calls(machine))
+    assert "python3-venv" in calls(machine)
     assert calls(machine)[-2] == "kubernetes-server etcd prometheus"
     assert calls(machine)[-1].startswith("python=3.")
 
