@@ -19,6 +19,8 @@ SECOND_FACTOR = "second factor"
 REFRESH_TOKEN = "refresh token"
 BATCH_BYTES = 384 * 1024
 """Well below the size limit of a transaction, which the tokens of a large hub exceed."""
+KEY_OVERHEAD = 32
+"""Bytes for a key's table name and encoding."""
 
 Nonce = Callable[[], bytes]
 
@@ -68,11 +70,13 @@ def batches(view: View, root: bytes) -> Iterator[list[RowKey]]:
     batch: list[RowKey] = []
     size = 0
     for table, row in unreadable(view, root):
-        row_size = len(msgspec.msgpack.encode(row))
+        key = tuple(getattr(row, part) for part in table.key)
+        # The transaction also holds the key as a read, as a write and in an index.
+        row_size = len(msgspec.msgpack.encode(row)) + 3 * (len("".join(key)) + KEY_OVERHEAD)
         if batch and size + row_size > BATCH_BYTES:
             yield batch
             batch, size = [], 0
-        batch.append((table, tuple(getattr(row, part) for part in table.key)))
+        batch.append((table, key))
         size += row_size
     if batch:
         yield batch

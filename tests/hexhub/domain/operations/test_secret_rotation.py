@@ -6,11 +6,13 @@ import os
 
 import pytest
 
+from cluster import Transaction
+from hexhub.backup import reencryption
 from hexhub.domain.operations import secret_rotation
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Malformed
 from hexhub.formats import sealed
-from hexhub.schema import Hook
+from hexhub.schema import Hook, TwoFactor
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.tasks.test_webhooks_sender import SECRET, added
 from tests.support.receiver import Receiver
@@ -31,3 +33,19 @@ async def test_webhooks_go_on_under_another_root(hub: TestHub) -> None:
     assert opened == [b"https://example.org/in", SECRET]
     with pytest.raises(Malformed):
         sealed.unwrap(hub.hub.keys.sealing_key, webhooks.PURPOSE, row.url)
+
+
+async def test_many_small_rows_stay_below_half_the_transaction_limit(hub: TestHub) -> None:
+    store, old, sizes = hub.hub.store, hub.hub.keys.root, []
+    key = sealed.derive_key(old, secret_rotation.SECOND_FACTORS)
+
+    def fill(tx: Transaction) -> None:
+        nonce, purpose = os.urandom(sealed.NONCE_SIZE), secret_rotation.SECOND_FACTOR
+        secret = sealed.wrap(key, purpose, bytes(20), nonce, tx.schema_number)
+        for number in range(3000):
+            tx.put(TwoFactor(username=f"{number:040}", secret=secret, created_at=hub.hub.now()))
+
+    await store.transact(fill)
+    store.on_proposal = lambda name, size: sizes.append(size)
+    assert await reencryption.rotate(store, old, os.urandom(32)) >= 3000
+    assert max(sizes) < Transaction.SIZE_MAX // 2
