@@ -227,7 +227,10 @@ def _main() -> None:
         __import__(f"hexhub.cli.{path.stem}")
     gc.collect()
     gc.freeze()
-    job = _next_job(socket.socket(fileno=int(sys.argv[1])))
+    # The inherited number may be above 1023, which `select` refuses. A duplicate gets the lowest.
+    with socket.socket(fileno=int(sys.argv[1])) as inherited:
+        way = inherited.dup()
+    job = _next_job(way)
     if job is not None:
         arguments, environment, show_seconds, prepare = job
         if prepare:
