@@ -75,3 +75,9 @@ def test_documented_installation_commands_use_the_constraints():
         if "constraints.txt" not in found and "--no-index" not in found
     ]
     assert unconstrained == []
+
+
+def test_offline_instructions_collect_wheels():
+    """`pip download` saves pysyncobj as source, without the packages that are needed to build it."""
+    pages = (ROOT / "docs").rglob("*.md")
+    assert [page.name for page in pages if "pip download" in page.read_text()] == []
