@@ -26,12 +26,15 @@ HUB = "HUB"
 """Stands for the folder of the hub of hex.pm's size."""
 HUB_SIZE = ("--packages", "20000", "--releases", "250000")
 SECTIONS: tuple[tuple[str, int, str], ...] = (
+    ("Dependency installation", 600, "deps_get --rounds 3 --delays-ms 50 150"),
+    ("Mirror waiting time", 900, "installs"),
     ("Read throughput", 1200, "deployed --seconds 1 --rounds 5"),
     ("Publishing", 240, "publish --nodes 1 3 --seconds 4"),
     ("Object backfill", 900, "backfill"),
     ("Read replicas", 600, "replicas"),
     ("Git remotes", 300, "git"),
     ("Startup and memory", 360, f"size {HUB}"),
+    ("Data growth", 1800, "growth"),
 )
 """Heading in docs/performance.md, seconds after which something is wrong, and the bench."""
 TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
