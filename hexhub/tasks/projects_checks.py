@@ -156,6 +156,7 @@ class ProjectChecks:
                     with batch.item("/".join(key)):
                         await self._check_branch(check, key, administrators)
                         self._pending.pop(key, None)
+                    await asyncio.sleep(0)  # a check that writes nothing never waits
                 await self._send()
 
     async def _check_branch(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import timedelta
 
 import pytest
@@ -161,3 +162,15 @@ async def test_a_failing_project_is_retried_and_does_not_block_the_others(
     assert len(mails(hub)) == 1
     await checks.check_changed()
     assert checked == ["broken", "shop", "broken"]
+
+
+async def test_checks_that_write_nothing_yield_to_the_event_loop(checks, monkeypatch):
+    events = []
+
+    async def write_nothing(check, key, administrators):
+        events.append("check")
+        asyncio.get_running_loop().call_soon(events.append, "other work")
+
+    monkeypatch.setattr(checks, "_check_branch", write_nothing)
+    await checks._check_each([("acme", name, "main") for name in ("blog", "shop")])
+    assert events == ["check", "other work"] * 2
