@@ -12,6 +12,7 @@ import os
 import tempfile
 import threading
 import time
+import weakref
 from collections.abc import Iterable
 from datetime import datetime
 
@@ -34,6 +35,8 @@ class ChangeCounters:
         self._map = mmap.mmap(self.fd, SIZE)
         self.words = memoryview(self._map).cast("Q")
         self._lock = threading.Lock()
+        # Caches may read the counters after their hub has closed, so it cannot close them itself.
+        self._close_file = weakref.finalize(self, os.close, self.fd)
 
     def increment(self, places: Iterable[int]) -> None:
         """Increment counters. Safe on any thread of the main process."""
@@ -73,7 +76,7 @@ class ChangeCounters:
     def close(self) -> None:
         self.words.release()
         self._map.close()
-        os.close(self.fd)
+        self._close_file()
 
 
 def slot_for(*parts: str) -> int:
