@@ -9,7 +9,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.sites.web.common import pages, setup_snippets
-from hexhub.sites.web.guides import manual, reference, setup
+from hexhub.sites.web.guides import manual, manual_search, reference, setup
 
 routes = Routes(pages.web)
 
@@ -32,7 +32,7 @@ async def index(call: Call) -> StreamResponse:
     """List the guides and manual topics, or search the manual."""
     query = str(call.query.get("q", "")).strip()[:QUERY_MAX]
     if query:
-        hits = await manual.search(query)
+        hits = await manual_search.search(query)
         return pages.page("guides/help.html", manual_query=query, hits=hits)
     topic = await manual.page(manual.INDEX_PAGE)
     return pages.page("guides/help.html", manual_query="", guides=GUIDES, topic=topic)

@@ -1,4 +1,4 @@
-"""Render and search the manual that ships with HexHub."""
+"""Render the manual that ships with HexHub."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from urllib.parse import urlsplit
 
 from markupsafe import Markup
 
-from hexhub.search.index import Hit, Index
 from hexhub.search.sources import Item
 
 if TYPE_CHECKING:
@@ -24,7 +23,6 @@ if TYPE_CHECKING:
 DIRECTORY = Path(str(resources.files("hexhub"))) / "manual_pages"
 """A symbolic link to docs/ in a checkout, and a copy in the wheel."""
 INDEX_PAGE = "README"
-RESULTS_MAX = 30
 DOWNLOAD_TYPES = {".json": "application/json", ".yaml": "text/plain"}
 
 T = TypeVar("T")
@@ -45,27 +43,18 @@ class Page:
 
 async def page(name: str) -> Page | None:
     """Return a page by its path without `.md`, rendering it on first use."""
-    return await _run(lambda: _render(name) if f"{name}.md" in _files() else None)
+    return await run(lambda: _render(name) if f"{name}.md" in _files() else None)
 
 
 async def download(name: str) -> tuple[str, bytes] | None:
     """Return the content type and body of a file that the manual links to."""
     content_type = DOWNLOAD_TYPES.get(posixpath.splitext(name)[1])
-    if content_type is None or name not in await _run(_files):
+    if content_type is None or name not in await run(_files):
         return None
-    return content_type, await _run((DIRECTORY / name).read_bytes)
+    return content_type, await run((DIRECTORY / name).read_bytes)
 
 
-async def search(query: str) -> list[Hit]:
-    """Return the best matching sections. The `ref` of each hit is its URL."""
-    hits = await _run(lambda: _index().find(query, ["manual"], None, RESULTS_MAX, 0))
-    # The index favors short sections, which would list `sso list` before the page about SSO.
-    pages = [hit for hit in hits if "#" not in hit.ref and query.lower() in hit.title.lower()]
-    pages.sort(key=lambda hit: not hit.title.lower().startswith(query.lower()))
-    return pages + [hit for hit in hits if hit not in pages]
-
-
-async def _run(work: Callable[[], T]) -> T:
+async def run(work: Callable[[], T]) -> T:
     return await asyncio.get_running_loop().run_in_executor(_thread, work)
 
 
@@ -75,13 +64,10 @@ def _files() -> frozenset[str]:
     return frozenset(file.relative_to(DIRECTORY).as_posix() for file in DIRECTORY.rglob("*.*"))
 
 
-@cache
-def _index() -> Index:
-    index = Index(Path(":memory:"))
-    for name, suffix in map(posixpath.splitext, sorted(_files())):
-        if suffix == ".md" and name != INDEX_PAGE:
-            index.put("manual", name, "", "", _render(name).sections)
-    return index
+def pages() -> dict[str, Page]:
+    """Render every page except the index. Call this only through `run`."""
+    names = [name for name, suffix in map(posixpath.splitext, sorted(_files())) if suffix == ".md"]
+    return {name: _render(name) for name in names if name != INDEX_PAGE}
 
 
 @cache
