@@ -37,6 +37,7 @@ from hexhub.sites.web.common import (
     setup_snippets,
     static_files,
 )
+from hexhub.sites.web.common.template_whitespace import CollapseWhitespace
 
 ANYONE = browser_sessions.ANYONE
 READER = Access("who may read here")
@@ -95,8 +96,7 @@ def templates() -> Environment:
         autoescape=True,
         finalize=_sanitize,
         undefined=StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
+        extensions=[CollapseWhitespace],
     )
     for each in (formatting, visibility, form_errors, audit_values):
         made.filters.update(each.FILTERS)

@@ -69,9 +69,9 @@ async def test_the_home_page_shows_who_published_what(ecto: Person) -> None:
 async def test_the_same_path_is_a_page_for_browsers_and_a_resource_for_clients(
     ecto: Person,
 ) -> None:
-    assert b"<!doctype html>" in (await page(ecto, "/packages/ecto")).body
+    assert b"<!DOCTYPE html>" in (await page(ecto, "/packages/ecto")).body
     assert (await ecto.get("/packages/ecto")).body.startswith(b"\x1f\x8b")
-    assert b"<!doctype html>" in (await page(ecto, "/packages")).body
+    assert b"<!DOCTYPE html>" in (await page(ecto, "/packages")).body
     api = await ecto.get("/api/packages/ecto", Accept="application/json")
     assert api.value["name"] == "ecto"
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from hexhub.domain.core.audit import OPERATOR
@@ -32,8 +34,8 @@ async def test_a_publisher_of_a_new_package_is_listed_until_it_is_removed(acme: 
     added = await acme.send(PAGE, PAGE, package="core", **JOB)
     assert (added.status, added.location) == (303, PAGE)
     shown = await acme.get(PAGE)
-    for said in ("core", "acme/core", "publish.yml"):
-        assert f">{said}" in shown.text
+    for value in ("core", "acme/core", "publish.yml"):
+        assert re.search(f"> ?{value}", shown.text)
     (form,) = (each for each in shown.forms() if each.fields.get("act") == "remove")
     assert (await acme.post(PAGE, form.fields)).status == 303
     assert "publish.yml<" not in (await acme.get(PAGE)).text

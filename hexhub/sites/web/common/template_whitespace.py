@@ -1,0 +1,28 @@
+"""Keep the indentation of templates out of the pages."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from jinja2.ext import Extension
+from jinja2.lexer import Token, TokenStream
+
+LINE_BREAK = re.compile(r"\n\s*")
+LINE_BREAK_ENDING_TAG = re.compile(r"\n\s*>")
+
+
+class CollapseWhitespace(Extension):
+    """Replace each line break in a template's own text, and the indentation after it, with a space.
+
+    Jinja's `trim_blocks` would remove the space too, but the formatter breaks lines wherever HTML
+    has one. Values are not changed, so multi-line text in `pre` or `textarea` must be a value.
+    """
+
+    def filter_stream(self, stream: TokenStream) -> Iterator[Token]:
+        for token in stream:
+            if token.type == "data":
+                text = LINE_BREAK_ENDING_TAG.sub(">", token.value)
+                yield token._replace(value=LINE_BREAK.sub(" ", text))
+            else:
+                yield token
