@@ -24,6 +24,7 @@ from tests.hexhub.hubs import Answer, Person, TestHub
 from tests.hexhub.packages import Requirement, crafted, docs, metadata, package
 from tests.hexhub.registry import names
 from tests.hexhub.shared_hub import hub as hub, mara as mara, name as name
+from tests.programs import cannot
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -372,7 +373,7 @@ def small_spool(tmp_path: Path) -> Iterator[Path]:
     spool.mkdir(parents=True)
     mount = ["mount", "-t", "tmpfs", "-o", "size=256k", "tmpfs", str(spool)]
     if os.geteuid() != 0 or subprocess.run(mount, capture_output=True, check=False).returncode:
-        pytest.skip("no file system can be mounted here")
+        cannot("no file system can be mounted here")
     yield spool
     subprocess.run(["umount", str(spool)], check=True)
 

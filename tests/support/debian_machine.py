@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.programs import cannot
 from tests.support.node import ROOT, Output, run
 
 HOST = "hub.example.com"
@@ -90,10 +91,10 @@ _NAMESPACES = (("mount", "mnt"), ("net", "net"), ("pid", "pid_for_children"))
 
 
 def require_namespaces() -> None:
-    """Skip the test unless this process can create namespaces."""
+    """Skip the test, or fail in CI, unless this process can create namespaces."""
     probe = ["unshare", "--mount", "--net", "--pid", "--fork", "true"]
     if os.getuid() != 0 or subprocess.run(probe, capture_output=True, check=False).returncode:
-        pytest.skip("private namespaces require root")
+        cannot("private namespaces require root")
 
 
 @contextmanager
