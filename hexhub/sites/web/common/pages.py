@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import gzip
 import secrets
@@ -104,6 +105,13 @@ def templates() -> Environment:
         asset=static_files.url_for, snippet=setup_snippets.snippet, version=__version__
     )
     return made
+
+
+@cache
+def _compile_shared_templates() -> None:
+    """Compile the layout and the macros. With a page's own template, they take over 100 ms."""
+    for name in templates().list_templates(filter_func=lambda name: name.startswith("common/")):
+        templates().get_template(name)
 
 
 def _sanitize(value: object) -> object:
@@ -255,6 +263,8 @@ async def not_found(call: Call) -> StreamResponse:
 
 async def web(call: Call, handler: Handler) -> StreamResponse:
     """Authenticate the session, run a page handler and render errors as HTML."""
+    if not _compile_shared_templates.cache_info().currsize:
+        await asyncio.to_thread(_compile_shared_templates)
     response = await _handle(call, handler)
     if call.session is not None:
         # A sibling host's images and scripts are requested with the cookie too. Whether they load
