@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hexhub.config.settings import Declaration, declared
+from hexhub.config.sources import PREFIX
 
 BEGIN = "<!-- settings: printed by `hexhub config reference` -->"
 
@@ -17,33 +18,52 @@ GROUPS = {
 }
 """The first setting of each group."""
 
+ESSENTIAL = ("url", "behind_proxy", "backup_dir", "anonymous_read")
+"""The settings of docs/operations/first-day.md, which the reference lists first."""
+
+# Declared first only because the defaults of other settings depend on it.
+_LISTED_LAST = "hex_test_mode"
 _HEAD = ("| Setting | Default | Description | Applied by |", "|---|---|---|---|")
 
 
 def reference() -> str:
-    """Render one Markdown table per group of settings."""
-    lines = [BEGIN, ""]
-    for name, about in declared().items():
-        if name in GROUPS:
-            lines += [f"## {GROUPS[name]}", "", *_HEAD]
-        lines.append(_row(name, about))
-        following = list(declared())
-        place = following.index(name) + 1
-        if place < len(following) and following[place] in GROUPS:
-            lines.append("")
-    return "\n".join(lines) + "\n"
+    """Render the essential settings, and then each group's other settings, as Markdown tables."""
+    sections = [BEGIN, "## Essential settings", _render_table(list(ESSENTIAL))]
+    for title, names in _group_settings().items():
+        sections.append(f"## {title}")
+        if essential := [f"`{PREFIX}{name.upper()}`" for name in names if name in ESSENTIAL]:
+            sections.append(f"See also {' and '.join(essential)} [above](#essential-settings).")
+        sections.append(_render_table([name for name in names if name not in ESSENTIAL]))
+    return "\n\n".join(sections) + "\n"
 
 
-def _row(name: str, about: Declaration) -> str:
-    written = about.variable_name(name)
-    names = [f"`{written}`", *(f"`{older}` (legacy name)" for older in about.older)]
-    if about.secret:
-        names.append(f"`{written}_FILE`")
-    default = about.default_text or "none"
-    unit = f" ({about.unit})" if about.unit else ""
-    applied = "reload" if about.live else "restart"
-    return f"| {', '.join(names)} | {_cell(default)}{unit} | {_cell(about.meaning)} | {applied} |"
+def _group_settings() -> dict[str, list[str]]:
+    groups: dict[str, list[str]] = {}
+    title = ""
+    for name in declared():
+        title = GROUPS.get(name, title)
+        groups.setdefault(title, []).append(name)
+    return groups
 
 
-def _cell(text: str) -> str:
+def _render_table(names: list[str]) -> str:
+    ordered = sorted(names, key=lambda name: name == _LISTED_LAST)
+    return "\n".join([*_HEAD, *(_render_row(name, declared()[name]) for name in ordered)])
+
+
+def _render_row(name: str, setting: Declaration) -> str:
+    variable = PREFIX + name.upper()
+    names = [f"`{variable}`"]
+    if setting.bare:
+        names.append(f"`{name.upper()}`")
+    names += [f"`{older}` (legacy name)" for older in setting.older]
+    if setting.secret:
+        names.append(f"`{variable}_FILE`")
+    default = _escape(setting.default_text or "none")
+    unit = f" ({setting.unit})" if setting.unit else ""
+    applied = "reload" if setting.live else "restart"
+    return f"| {', '.join(names)} | {default}{unit} | {_escape(setting.meaning)} | {applied} |"
+
+
+def _escape(text: str) -> str:
     return text.replace("|", "\\|")

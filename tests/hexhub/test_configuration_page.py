@@ -18,8 +18,18 @@ def test_the_page_holds_the_reference_as_it_is_printed() -> None:
     assert page().partition(BEGIN)[1:] == (BEGIN, reference().removeprefix(BEGIN))
 
 
-def test_every_setting_is_in_one_table_with_a_meaning(tmp_path: Path) -> None:
-    settings = describe(load({}, checkout=tmp_path))
-    rows = re.findall(r"^\| `([A-Z0-9_]+)`.* \| .+ \| (.+) \|$", page(), flags=re.M)
-    assert [name for name, _ in rows] == [setting.name for setting in settings]
-    assert all(meaning.strip() for _, meaning in rows)
+def documented_names(text: str) -> list[str]:
+    return re.findall(r"^\| `([A-Z0-9_]+)`.* \| .+ \| .+ \|$", text, flags=re.M)
+
+
+def test_every_setting_is_in_one_table_with_the_prefix(tmp_path: Path) -> None:
+    names = [setting.name for setting in describe(load({}, checkout=tmp_path))]
+    prefixed = [f"HEXHUB_{name.removeprefix('HEXHUB_')}" for name in names]
+    assert sorted(documented_names(page())) == sorted(prefixed)
+    assert [name for name in names if f"`{name}`" not in page()] == []
+
+
+def test_the_settings_of_the_first_day_come_first() -> None:
+    first_day = documented_names((ROOT / "docs/operations/first-day.md").read_text("utf-8"))
+    assert len(first_day) == 4
+    assert documented_names(page())[:4] == first_day
