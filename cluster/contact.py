@@ -16,7 +16,7 @@ from cluster.configuration import name_of
 
 START_SECONDS: Final = 8.0
 """How long a member that has just started waits for the others."""
-CUT_SECONDS: Final = 0.3
+PARTITION_SECONDS: Final = 0.3
 LEADERLESS_SECONDS: Final = 5.0
 """Longer than any election."""
 STALL_SECONDS: Final = 0.3
@@ -43,13 +43,13 @@ class RaftState(Protocol):
 class Contact:
     """Tracks a member's last contact with a leader and with a majority."""
 
-    def __init__(self, facts: RaftState, clock: Callable[[], float]) -> None:
-        self._facts = facts
+    def __init__(self, raft: RaftState, clock: Callable[[], float]) -> None:
+        self._raft = raft
         self._clock = clock
-        self._began = self._looked = clock()
-        self._majority_at = self._led_at = self._leased_at = self._began + START_SECONDS
-        self._noted = float("-inf")
-        self._heard: dict[str, float] = {}
+        self._started_at = self._updated_at = clock()
+        self._majority_at = self._leader_at = self._leased_at = self._started_at + START_SECONDS
+        self._saved_at = float("-inf")
+        self._last_contact: dict[str, float] = {}
         self.cut_off = False
         """Whether this member is partitioned or leaderless, so that retrying is pointless."""
         self.lagging = False
@@ -57,39 +57,40 @@ class Contact:
         self.current_until = float("-inf")
         """The expiry of the latest lease, on the local monotonic clock."""
 
-    def update(self, heard: frozenset[str], *, led: bool, lease_until: float) -> None:
-        """Record when a majority and a leader were last reachable. `heard` are the live peers."""
-        now, facts = self._clock(), self._facts
-        held_up, self._looked = now - self._looked, now
-        if held_up > STALL_SECONDS:
-            self._majority_at += held_up
-            self._led_at += held_up
-            self._leased_at += held_up
-        if held_up > PAUSED_SECONDS:
+    def update(self, live_peers: frozenset[str], *, has_leader: bool, lease_until: float) -> None:
+        """Record when a majority and a leader were last reachable."""
+        now, raft = self._clock(), self._raft
+        elapsed, self._updated_at = now - self._updated_at, now
+        if elapsed > STALL_SECONDS:
+            self._majority_at += elapsed
+            self._leader_at += elapsed
+            self._leased_at += elapsed
+        if elapsed > PAUSED_SECONDS:
             self._majority_at = max(self._majority_at, now + RECONNECT_SECONDS)
-        self._heard |= dict.fromkeys(heard, now)
+        self._last_contact |= dict.fromkeys(live_peers, now)
         if lease_until > 0:  # negative without any lease
             self.current_until = max(self.current_until, lease_until)
-        if lease_until > now or 2 * len(facts.others - heard) < len(facts.voters):
+        if lease_until > now or 2 * len(raft.others - live_peers) < len(raft.voters):
             self._majority_at = now
-        if led:
-            self._led_at = now
+        if has_leader:
+            self._leader_at = now
         if lease_until > now:
             self._leased_at = now
         self.lagging = now - self._leased_at > LEADERLESS_SECONDS
         self.cut_off = (
-            now - self._majority_at > CUT_SECONDS or now - self._led_at > LEADERLESS_SECONDS
+            now - self._majority_at > PARTITION_SECONDS
+            or now - self._leader_at > LEADERLESS_SECONDS
         )
 
     def forget(self, member: str) -> None:
         """Discard the last contact with a former member."""
-        self._heard.pop(member, None)
+        self._last_contact.pop(member, None)
 
     def save_lease_time(self, path: Path) -> None:
         """Save the time of the last valid lease as a file's modification time."""
         now = self._clock()
-        if self.current_until > now and now - self._noted > SAVE_INTERVAL_SECONDS:
-            self._noted = now
+        if self.current_until > now and now - self._saved_at > SAVE_INTERVAL_SECONDS:
+            self._saved_at = now
             with suppress(OSError):  # a failure only shortens stale reads after a restart
                 path.touch()
 
@@ -101,17 +102,22 @@ class Contact:
                 self.current_until = max(self.current_until, self._clock() - ago)
 
     def stale_members(
-        self, members: Iterable[str], applied: dict[str, int], index: int, believes: float
+        self, members: Iterable[str], applied: dict[str, int], index: int, stale_read_seconds: float
     ) -> dict[str, float]:
         """Map each member that has not applied `index` to its remaining seconds of stale reads.
 
-        `believes` is how long a member serves stale reads after its last lease.
+        `stale_read_seconds` is how long a member serves stale reads after its last lease.
         """
         now = self._clock()
         found: dict[str, float] = {}
         for member in sorted(members):
-            left = self._heard.get(member, self._began) + SLACK_SECONDS + believes - now
-            if applied.get(member, 0) < index and left > 0:
+            remaining = (
+                self._last_contact.get(member, self._started_at)
+                + SLACK_SECONDS
+                + stale_read_seconds
+                - now
+            )
+            if applied.get(member, 0) < index and remaining > 0:
                 name = name_of(member)  # an expired replica may share it with its replacement
-                found[name] = max(left, found.get(name, 0.0))
+                found[name] = max(remaining, found.get(name, 0.0))
         return found

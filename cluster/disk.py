@@ -417,11 +417,11 @@ class Generation:
 
         def work(txn: lmdb.Transaction[bytes]) -> tuple[int, int]:
             rows, at = _RowWriter(txn, self.env), self.applied
-            for index, term, words in kept:
-                if words is None:
+            for index, term, content in kept:
+                if content is None:
                     state_machine.mark(index, term, rows)
                 else:
-                    state_machine.apply(index, term, words, rows)
+                    state_machine.apply(index, term, content, rows)
                 at = (index, term)
             return at
 
@@ -527,7 +527,7 @@ class State:
         with self._env.reading() as txn:
             rows = _RowWriter(txn, self._env)
             self.applied = state_machine.applied(rows)
-            self.words = state_machine.entry_version_of(rows)
+            self.entry_version = state_machine.entry_version_of(rows)
             """The version in which new entries are written."""
 
     def read(self) -> RowReader:
@@ -542,7 +542,7 @@ class State:
             lambda txn: state_machine.apply(index, term, entry, _RowWriter(txn, self._env))
         )
         self.applied = (index, term)
-        self.words = max(self.words, log_entries.version_of(entry))
+        self.entry_version = max(self.entry_version, log_entries.version_of(entry))
         self._record_windows()
         return done
 
@@ -726,7 +726,7 @@ class StateSummary(NamedTuple):
     """Applied index, entry version, schema number, index shapes and size of a stored state."""
 
     applied: int
-    words: int
+    entry_version: int
     schema: int
     shape: bytes
     bytes: int
@@ -745,8 +745,11 @@ def read_state(path: Path) -> StateSummary:
     try:
         with env.reading() as txn:
             rows = _RowWriter(txn, env)
-            applied, words = state_machine.applied(rows)[0], state_machine.entry_version_of(rows)
-            return StateSummary(applied, words, *state_machine.schema_of(rows), env.size())
+            applied, entry_version = (
+                state_machine.applied(rows)[0],
+                state_machine.entry_version_of(rows),
+            )
+            return StateSummary(applied, entry_version, *state_machine.schema_of(rows), env.size())
     finally:
         env.close()
 

@@ -89,13 +89,13 @@ async def query_peers(
     async def ask(address: Address) -> None:
         nonlocal member
         try:
-            hello, stands = await membership.query_state(address)
+            hello, state = await membership.query_state(address)
         except (OSError, TimeoutError, LinkRefused) as error:
             log.debug("%s:%d: %s", *address, error)
             return
-        if stands.fresh:
+        if state.fresh:
             fresh[hello.name] = (hello, address)
-        elif stands.leader or stands.members:
+        elif state.leader or state.members:
             member = address
 
     found = {(peer.host, peer.port) for peer in peers if peer.port} - {me}

@@ -63,7 +63,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True):
     speaks: int = 0
     """The newest protocol it supports. The first release omits this and uses `protocol`."""
     words: int = 1
-    """The newest version of log entries that it reads."""
+    """The newest version of log entries that it reads. The name is part of the wire format."""
     cluster: str
     """Empty before it is part of a cluster."""
     member: str

@@ -79,7 +79,7 @@ class Proposal(msgspec.Struct, frozen=True, array_like=True):
     """A command with a unique ID, so that a retry after a lost response is applied only once."""
 
     id: bytes
-    word: Command
+    command: Command
 
 
 _encode = msgspec.msgpack.Encoder().encode

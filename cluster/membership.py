@@ -101,7 +101,7 @@ class LocalNode(Protocol):
         """Whether this node is a replica, or is going to join as one."""
 
     @property
-    def words(self) -> int: ...
+    def entry_version(self) -> int: ...
     @property
     def addresses(self) -> dict[str, Address]:
         """The known cluster address of each member."""
@@ -113,10 +113,10 @@ class LocalNode(Protocol):
 class Membership:
     """Sends and serves membership requests."""
 
-    def __init__(self, here: LocalNode, versions: Versions) -> None:
-        self._here = here
+    def __init__(self, node: LocalNode, versions: Versions) -> None:
+        self._node = node
         self._versions = versions
-        here.streams.serve(SERVICE, self._serve, open=True)
+        node.streams.serve(SERVICE, self._serve, open=True)
 
     # Outgoing requests
 
@@ -124,7 +124,7 @@ class Membership:
         """Query the state of the node at an address. Raises OSError, TimeoutError, LinkRefused."""
         async with (
             asyncio.timeout(REQUEST_SECONDS),
-            self._here.streams.meet(target, SERVICE) as met,
+            self._node.streams.meet(target, SERVICE) as met,
         ):
             peer, reader, writer = met
             reply = await send_request(reader, writer, Standing(index))
@@ -136,7 +136,7 @@ class Membership:
         """Request a fresh node's promise to let this node form the cluster. True if granted."""
         async with (
             asyncio.timeout(REQUEST_SECONDS),
-            self._here.streams.open(target, SERVICE) as (reader, writer),
+            self._node.streams.open(target, SERVICE) as (reader, writer),
         ):
             return isinstance(await send_request(reader, writer, Promise()), Done)
 
@@ -147,9 +147,9 @@ class Membership:
 
         Returns the members' addresses. Raises OSError, TimeoutError, NotJoined.
         """
-        member = f"{secrets.token_hex(8)}/{self._here.name}"
+        member = f"{secrets.token_hex(8)}/{self._node.name}"
         for _ in range(5):
-            async with self._here.streams.meet(target, SERVICE) as (peer, reader, writer):
+            async with self._node.streams.meet(target, SERVICE) as (peer, reader, writer):
                 request = FetchAsReplica() if replica else Fetch()
                 _check_supported(request, peer)
                 await writer.write(encode(request))
@@ -175,7 +175,7 @@ class Membership:
 
         Raises NotJoined after a permanent rejection, NoLeader, OSError.
         """
-        await self._send_to_leader(AddReplica() if self._here.replica else Knock(index))
+        await self._send_to_leader(AddReplica() if self._node.replica else Knock(index))
 
     async def rejoin(self, raft: Raft, target: Address) -> None:
         """Request through `target` that this expired replica be added again.
@@ -200,7 +200,7 @@ class Membership:
 
     async def remove(self, name: str, *, voters: frozenset[str] | None = None) -> None:
         """Remove a member. Raises NotJoined, NoLeader, OutcomeUnknown."""
-        raft = self._here.raft
+        raft = self._node.raft
         if raft is not None and raft.standing:
             await self.check_departure(raft, name, "remove")  # older leaders do not check this
         await self._request_change(Remove(name, voters))
@@ -217,7 +217,7 @@ class Membership:
 
     async def _request_change(self, request: Remove | SetRole) -> None:
         """Send a change to the leader. Only OutcomeUnknown leaves open whether it took effect."""
-        raft = self._here.raft
+        raft = self._node.raft
         if raft is not None and _is_outdated(request, raft.configuration):
             raise NotJoined(VOTERS_CHANGED.why)
         replies: list[Reply | None] = []
@@ -243,7 +243,7 @@ class Membership:
         deadline = loop.time() + DEADLINE_SECONDS
         replies = [] if replies is None else replies
         while loop.time() < deadline:
-            raft = self._here.raft
+            raft = self._node.raft
             reply: Reply | None = None
             if raft is not None and raft.leading:
                 reply = await self._handle(request, None)
@@ -272,14 +272,14 @@ class Membership:
     async def _exchange(
         self, target: Address, request: Request, replies: list[Reply | None]
     ) -> Reply:
-        async with self._here.streams.meet(target, SERVICE) as (peer, reader, writer):
+        async with self._node.streams.meet(target, SERVICE) as (peer, reader, writer):
             _check_supported(request, peer)
             replies.append(None)
             reply = replies[-1] = await send_request(reader, writer, request)
             return reply
 
     def _leader_first(self) -> list[Address]:
-        raft, book = self._here.raft, self._here.addresses
+        raft, book = self._node.raft, self._node.addresses
         if raft is None:
             return []
         order = [raft.leader, *sorted(raft.others)]
@@ -290,7 +290,7 @@ class Membership:
         self, meta: Meta, member: str, reader: FrameReader, writer: FrameWriter, *, replica: bool
     ) -> None:
         copy = await asyncio.to_thread(
-            recovery.JoinCopy, self._here.directory, meta, member, replica=replica
+            recovery.JoinCopy, self._node.directory, meta, member, replica=replica
         )
         try:
             while piece := await reader.read():
@@ -341,7 +341,7 @@ class Membership:
             return No("the leader is too busy to respond", again=True)
 
     async def _handle_as_leader(self, request: Request, peer: Hello | None) -> Reply:
-        raft = self._here.raft
+        raft = self._node.raft
         assert raft is not None
         match request:
             case FetchAsReplica():
@@ -362,44 +362,44 @@ class Membership:
         return No("unexpected request")
 
     def _report_state(self, peer: Hello | None, index: int) -> Stands:
-        here, raft = self._here, self._here.raft
+        node, raft = self._node, self._node.raft
         if raft is None:
-            return Stands(not here.replica, 0, {}, "", False)
-        known = {one: here.addresses[one] for one in raft.members if one in here.addresses}
+            return Stands(not node.replica, 0, {}, "", False)
+        known = {one: node.addresses[one] for one in raft.members if one in node.addresses}
         out = peer is not None and peer.member not in raft.members and raft.applied >= index > 0
         may_rejoin = peer is not None and _may_be_replica(raft, peer)
         leader = name_of(raft.leader or "")
-        return Stands(False, raft.applied, known, leader, out, here.drained, may_rejoin)
+        return Stands(False, raft.applied, known, leader, out, node.drained, may_rejoin)
 
     def _promise(self, peer: Hello | None) -> Reply:
         """Grant a promise to the first node that requests one, and never to another."""
-        here = self._here
-        if peer is None or here.raft is not None:
+        node = self._node
+        if peer is None or node.raft is not None:
             return No("this node is part of a cluster already")
-        if here.replica:
+        if node.replica:
             return No("a replica does not form a cluster")
-        kept = load_promise(here.directory)
+        kept = load_promise(node.directory)
         if kept is None:
-            save_promise(here.directory, peer.name)
+            save_promise(node.directory, peer.name)
         elif kept != peer.name:
             return No(f"this node has promised to let {kept} form the cluster")
         return Done()
 
     def _join_rejection(self, peer: Hello | None, *, replica: bool = False) -> No | None:
         """Return the reason why `peer` cannot become a member, or None."""
-        raft = self._here.raft
+        raft = self._node.raft
         if raft is None:
             return No("this node is not part of a cluster yet")
         if peer is None:
             return No("unexpected request")
-        if peer.schema < self._here.schema_number:
+        if peer.schema < self._node.schema_number:
             return No(
-                f"the cluster is at schema {self._here.schema_number}, {peer.name} (version "
+                f"the cluster is at schema {self._node.schema_number}, {peer.name} (version "
                 f"{peer.version}) at {peer.schema}: run the same version on both"
             )
-        if peer.words < self._here.words:
+        if peer.words < self._node.entry_version:
             return No(
-                f"the cluster's log is written in version {self._here.words}, {peer.name} (version "
+                f"the cluster's log is written in version {self._node.entry_version}, {peer.name} (version "
                 f"{peer.version}) reads up to {peer.words}: run the same version on both"
             )
         replaceable = raft.replicas - raft.peers.reachable() if replica else frozenset()
@@ -409,7 +409,7 @@ class Membership:
                 "member first if its data is lost"
             )
         for one in raft.peers.reachable() | {raft.member}:
-            if one != peer.member and self._here.addresses.get(one) == peer.address:
+            if one != peer.member and self._node.addresses.get(one) == peer.address:
                 host, port = peer.address
                 return No(
                     f"{peer.name} advertises {host}:{port}, which {name_of(one)} already uses: "
@@ -419,17 +419,17 @@ class Membership:
 
     def _redirect_to_leader(self) -> No | None:
         """Return a redirect to the leader, or None if this member can handle the request."""
-        raft = self._here.raft
+        raft = self._node.raft
         if raft is None:
             return No("this node is not part of a cluster yet")
         if raft.ready:
             return None
-        leader = self._here.addresses.get(raft.leader or "")
+        leader = self._node.addresses.get(raft.leader or "")
         return No("this node is not the leader", leader if not raft.leading else None, again=True)
 
     async def _serve_copy(self, reader: FrameReader, writer: FrameWriter) -> None:
         refused = self._redirect_to_leader()
-        raft = self._here.raft
+        raft = self._node.raft
         if refused is not None or raft is None:
             await writer.write(encode(refused or No("this node is not part of a cluster yet")))
             return
@@ -440,12 +440,12 @@ class Membership:
             raft.snapshots.lent -= 1
 
     async def _send_copy(self, raft: Raft, reader: FrameReader, writer: FrameWriter) -> None:
-        folder = await self._here.snapshot()
+        folder = await self._node.snapshot()
         meta = load(folder)
         assert meta is not None
         digest = new_digest()
         with (folder / meta.file).open("rb") as file:
-            named = msgspec.structs.replace(meta, addresses=dict(self._here.addresses))
+            named = msgspec.structs.replace(meta, addresses=dict(self._node.addresses))
             await writer.write(encode(named))
             while piece := await asyncio.to_thread(file.read, PIECE_BYTES):
                 digest.update(piece)
@@ -463,7 +463,7 @@ class Membership:
             await writer.write(encode(reply))
 
     async def _add_member(self, peer: Hello, index: int) -> Reply:
-        raft = self._here.raft
+        raft = self._node.raft
         assert raft is not None
         if peer.member in raft.members:
             return Done()
@@ -517,7 +517,7 @@ class Membership:
             if configuration is not raft.configuration:  # the checks are outdated
                 return CHANGE_IN_PROGRESS
             log.info("%s %s", "demoting" if replica else "promoting", member)
-            address = self._here.addresses.get(member, ("", 0))
+            address = self._node.addresses.get(member, ("", 0))
             kind = ADD_REPLICA if replica else ADD
             return await self._change(raft, MemberChange(kind, member, *address))
 
@@ -562,7 +562,7 @@ class Membership:
         return CHANGE_IN_PROGRESS if raft.ready and raft.term == term else NOT_COMMITTED
 
     async def _transfer(self, name: str | None) -> Reply:
-        raft = self._here.raft
+        raft = self._node.raft
         assert raft is not None
         found = _named(raft.members, name)
         if name is not None and not found:
@@ -573,7 +573,7 @@ class Membership:
         if target in raft.replicas:
             return No(f"{name} is a replica and cannot lead: promote it first")
         if raft.sole_voter:
-            return No(f"{self._here.name} is the only voter: promote a replica first")
+            return No(f"{self._node.name} is the only voter: promote a replica first")
         asked, _ = await _await(lambda done: raft.transfer(target, lambda ok: done(ok, 0)))
         for _ in range(40 if asked else 0):
             await asyncio.sleep(0.05)

@@ -45,7 +45,7 @@ class MessageFilter:
 
     def __init__(
         self,
-        facts: RaftState,
+        raft: RaftState,
         journal: Journal,
         *,
         deliver: Callable[[str, Message], None],
@@ -54,13 +54,13 @@ class MessageFilter:
         crash: Callable[[str], None],
     ) -> None:
         """`deliver` goes to PySyncObj and `send` to the network. `backlog` counts unsent bytes."""
-        self._facts = facts
+        self._raft = raft
         self._journal = journal
         self._deliver = deliver
         self._send = send
         self._backlog = backlog
         self._crash = crash
-        self._conflict: int | None = None
+        self._conflict_term: int | None = None
         self._voters: tuple[int, set[str]] = (0, set())
         self.counts: Counter[str] = Counter()
 
@@ -68,7 +68,7 @@ class MessageFilter:
         """Send a message from PySyncObj. Returns whether it was queued."""
         match message["type"]:
             case "next_node_idx":
-                message["term"] = self._facts.term
+                message["term"] = self._raft.term
                 if message["success"]:
                     self._journal.sync()  # durable before it is acknowledged (C5)
             case "response_vote":
@@ -82,15 +82,15 @@ class MessageFilter:
     def incoming(self, member: str, message: Message) -> None:
         """Deliver safe messages to PySyncObj, and handle or drop the others."""
         match message["type"]:
-            case "next_node_idx" if message["term"] != self._facts.term:
+            case "next_node_idx" if message["term"] != self._raft.term:
                 # acknowledges an entry of an earlier term (C10)
                 self.counts["stale acknowledgement"] += 1
             case "response_vote" if not self._is_first_vote(member, message["term"]):
                 self.counts["second vote"] += 1  # would count one voter twice (L3)
             case "apply_command" if message["command"][:1] != REGULAR:
                 self.counts["strange command"] += 1
-            case "append_entries" if message["term"] >= self._facts.term:
-                self._entries(member, message)
+            case "append_entries" if message["term"] >= self._raft.term:
+                self._on_append_entries(member, message)
             case _:
                 self._deliver(member, message)
 
@@ -102,8 +102,8 @@ class MessageFilter:
         self._voters[1].add(member)
         return first
 
-    def _entries(self, member: str, message: Message) -> None:
-        if self._facts.installing:
+    def _on_append_entries(self, member: str, message: Message) -> None:
+        if self._raft.installing:
             self._heartbeat_only(member, message["term"])
         elif "prevLogIdx" in message:
             self._append_new_entries(member, message)
@@ -115,27 +115,27 @@ class MessageFilter:
     def _heartbeat_only(self, member: str, term: int) -> None:
         """Deliver only a heartbeat while a snapshot is being installed. Acknowledge nothing."""
         self._deliver(member, _heartbeat(term, 0))
-        self._answer(member, self._journal.last_index + 1, reset=False, success=False)
+        self._send_append_response(member, self._journal.last_index + 1, reset=False, success=False)
 
     def _append_new_entries(self, member: str, message: Message) -> None:
         """Accept the new entries of a message; never truncate entries that match (C2)."""
         journal = self._journal
-        before, entries = message["prevLogIdx"], message.get("entries") or []
-        term = None if before is None else journal.term_at(before)
+        prev_log_index, entries = message["prevLogIdx"], message.get("entries") or []
+        term = None if prev_log_index is None else journal.term_at(prev_log_index)
         if term is None or term != message["prevLogTerm"]:
             self._back_off(member, message["term"], conflict=term is not None)
             return
-        self._conflict = None
+        self._conflict_term = None
         known = 0
-        if before < journal.last_index:
+        if prev_log_index < journal.last_index:
             while known < len(entries) and journal.term_at(entries[known][1]) == entries[known][2]:
                 known += 1
-        if known == len(entries) and before < journal.last_index:
+        if known == len(entries) and prev_log_index < journal.last_index:
             self.counts["contained"] += 1
-            matched = before + known
+            matched = prev_log_index + known
             heartbeat = _heartbeat(message["term"], min(message["commit_index"], matched))
             self._deliver(member, heartbeat)
-            self._answer(member, matched + 1, reset=False, success=True)
+            self._send_append_response(member, matched + 1, reset=False, success=True)
             return
         if known:
             self.counts["trimmed"] += 1
@@ -143,7 +143,7 @@ class MessageFilter:
             message["entries"] = entries[known:]
         if message["prevLogIdx"] < journal.last_index:
             self.counts["truncated"] += 1
-            if message["prevLogIdx"] < self._facts.applied:
+            if message["prevLogIdx"] < self._raft.applied:
                 self._crash(f"asked to truncate applied entries after {message['prevLogIdx']}")
                 return
         self._deliver(member, message)
@@ -155,14 +155,14 @@ class MessageFilter:
         """
         self.counts["back off"] += 1
         if conflict:
-            self._conflict = term
-        start = self._facts.commit if self._conflict == term else self._journal.last_index
+            self._conflict_term = term
+        start = self._raft.commit if self._conflict_term == term else self._journal.last_index
         self._deliver(member, _heartbeat(term, 0))
-        self._answer(member, start + 1, reset=True, success=False)
+        self._send_append_response(member, start + 1, reset=True, success=False)
 
-    def _answer(self, member: str, index: int, *, reset: bool, success: bool) -> None:
-        answer = {"next_node_idx": index, "reset": reset, "success": success}
-        self.outgoing(member, {"type": "next_node_idx", **answer})
+    def _send_append_response(self, member: str, index: int, *, reset: bool, success: bool) -> None:
+        response = {"next_node_idx": index, "reset": reset, "success": success}
+        self.outgoing(member, {"type": "next_node_idx", **response})
 
 
 def _heartbeat(term: int, commit: int) -> Message:

@@ -162,13 +162,13 @@ async def _propose(
     shape: bytes,
 ) -> bool:
     migration = secrets.token_bytes(16)
-    words: list[log_entries.Command] = [
+    commands: list[log_entries.Command] = [
         log_entries.Stage(migration, at, part) for at, part in enumerate(_parts(writes))
     ]
-    words.append(log_entries.Migrate(migration, len(words), number, shape, unchanged))
-    deadline = asyncio.get_running_loop().time() + DEADLINE_SECONDS * len(words)
-    for word in words:
-        if await store.propose(word, deadline) is not Outcome.COMMITTED:
+    commands.append(log_entries.Migrate(migration, len(commands), number, shape, unchanged))
+    deadline = asyncio.get_running_loop().time() + DEADLINE_SECONDS * len(commands)
+    for command in commands:
+        if await store.propose(command, deadline) is not Outcome.COMMITTED:
             return False
     return True
 

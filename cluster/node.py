@@ -364,14 +364,14 @@ class Node:
             raise NotJoined(f"{self.settings.name} is part of a cluster: it must leave that first")
         address = (target.host, target.port) if isinstance(target, Peer) else target
         membership = self._require_membership()
-        hello, stands = await membership.query_state(address)
+        hello, peer_state = await membership.query_state(address)
         if hello.name == self.settings.name:
             raise NotJoined(f"the target node is also named {hello.name}: names must differ")
-        if stands.fresh:
+        if peer_state.fresh:
             raise NotJoined(f"{hello.name} is not part of a cluster yet")
         replica = self.settings.replica if replica is None else replica
         book = await membership.fetch(address, self.settings.room, replica=replica)
-        self._book.update(book | stands.members | {hello.member: address})
+        self._book.update(book | peer_state.members | {hello.member: address})
         if raft is None:
             await self.begin()
 
@@ -427,8 +427,8 @@ class Node:
             if not (self.leading and member.reachable and address):
                 continue
             with suppress(ClusterError, OSError):
-                _, stands = await self._require_membership().query_state(address)
-                if not stands.drained and self.leading:
+                _, peer_state = await self._require_membership().query_state(address)
+                if not peer_state.drained and self.leading:
                     await self.transfer(member.name)
 
     def _mark_removed(self) -> None:
@@ -732,7 +732,7 @@ class Node:
             snapshot_entries=settings.snapshot_entries,
             on_ready=lambda: store.post(self._ready.set),
             on_applied=store.applied_entry,
-            on_shown=lambda index: store.post(store.set_peer_index, index),
+            on_peer_index=lambda index: store.post(store.set_peer_index, index),
             on_installed=store.invalidate_all,
             on_members=lambda change: store.post(self._on_members, change),
         )
@@ -867,19 +867,24 @@ class Node:
             if raft.quorum:
                 return
             with suppress(OSError, TimeoutError, LinkRefused):
-                peer, stands = await self._require_membership().query_state(address, raft.applied)
+                peer, peer_state = await self._require_membership().query_state(
+                    address, raft.applied
+                )
                 ours = peer.cluster == raft.journal.identity.cluster
                 cluster_responds |= ours and peer.member not in raft.replicas | {raft.member}
                 if raft.replica and raft.journal.identity.cluster in peer.ancestors:
                     if resync.may_follow(self.settings, self._book, address):
                         successor = address
                     continue
-                if ours and raft.replica and not stands.out and self._mesh is not None:
-                    await self._mesh.connect_to_leader(stands.leader, stands.members)
-                if not stands.out or not (ours or address in known):
+                if ours and raft.replica and not peer_state.out and self._mesh is not None:
+                    await self._mesh.connect_to_leader(peer_state.leader, peer_state.members)
+                if not peer_state.out or not (ours or address in known):
                     continue
                 # Removals are recorded reliably only since replicas were enabled.
-                if stands.may_rejoin and self.store.entry_version >= log_entries.REPLICAS_VERSION:
+                if (
+                    peer_state.may_rejoin
+                    and self.store.entry_version >= log_entries.REPLICAS_VERSION
+                ):
                     if await self._rejoin(raft, address):
                         return
                     continue
@@ -957,7 +962,7 @@ class _LocalNode:
         return node.replica or (node._raft is None and node._resync is not None)
 
     @property
-    def words(self) -> int:
+    def entry_version(self) -> int:
         return self._node.store.entry_version
 
     @property

@@ -34,7 +34,7 @@ def open_snapshot(folder: Path, schema: Schema) -> State:
     (folder / meta.file).rename(generation / DATA)
     state = State(generation.parent, map_size=0)
     try:
-        recovery.check_entry_version(state.words)
+        recovery.check_entry_version(state.entry_version)
         check_schema_supported(state.read_schema()[0], schema)
     except BaseException:
         state.close()

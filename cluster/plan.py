@@ -57,7 +57,7 @@ def plan(directory: Path, schema: Schema) -> Plan | None:
     finally:
         journal.close()
     found = read_state(directory / recovery.STATE)
-    recovery.check_entry_version(found.words)
+    recovery.check_entry_version(found.entry_version)
     check_schema_supported(found.schema, schema)
     migrations, indexed = pending_steps(found.schema, found.shape, schema)
     return Plan(

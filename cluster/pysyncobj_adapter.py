@@ -25,7 +25,7 @@ from cluster.messages import Message
 from cluster.snapshots import Snapshots
 from cluster.state_machine import Applied
 
-__all__ = ["PYSYNCOBJ", "Answered", "Core", "Edges", "Member"]
+__all__ = ["PYSYNCOBJ", "Core", "Member", "ProposalCallback", "RaftCallbacks"]
 
 PYSYNCOBJ = "0.3.17"
 if pysyncobj.version.VERSION != PYSYNCOBJ:
@@ -39,7 +39,7 @@ _DEFINITE = {
     FAIL_REASON.REQUEST_DENIED,
 }
 
-Answered = Callable[[Any, bool, bool], None]
+ProposalCallback = Callable[[Any, bool, bool], None]
 """Callback for a proposal: (result, was applied, certainly was not applied)."""
 
 
@@ -51,7 +51,7 @@ def _create_journal(journal: Journal) -> Journal:
 pysyncobj.syncobj.createJournal = _create_journal
 
 
-class Edges(Protocol):
+class RaftCallbacks(Protocol):
     """The callbacks through which the adapter reaches the Raft member."""
 
     journal: Journal
@@ -87,7 +87,7 @@ class _Transport(Transport):  # type: ignore[misc]
 
     ready = True
 
-    def __init__(self, raft: Edges, me: Member) -> None:
+    def __init__(self, raft: RaftCallbacks, me: Member) -> None:
         super().__init__(None, me, [])
         self._raft = raft
 
@@ -110,7 +110,12 @@ class Core(SyncObj):  # type: ignore[misc]
     """PySyncObj with its apply, its membership entries and its serializer replaced."""
 
     def __init__(
-        self, raft: Edges, me: str, others: Iterable[str], snapshots: Snapshots, applied: int
+        self,
+        raft: RaftCallbacks,
+        me: str,
+        others: Iterable[str],
+        snapshots: Snapshots,
+        applied: int,
     ) -> None:
         """`applied` is the state's applied index. Entries up to it are not read again."""
         self._raft = raft
@@ -226,15 +231,15 @@ class Core(SyncObj):  # type: ignore[misc]
 
     # Requests
 
-    def propose_entry(self, entry: bytes, answer: Answered) -> None:
+    def propose_entry(self, entry: bytes, callback: ProposalCallback) -> None:
         """Propose an entry, from any thread."""
 
-        def called(value: Any, reason: int) -> None:
-            answer(value, reason == FAIL_REASON.SUCCESS, reason in _DEFINITE)
+        def on_result(value: Any, reason: int) -> None:
+            callback(value, reason == FAIL_REASON.SUCCESS, reason in _DEFINITE)
 
         # the pipe is full: the entry is queued, and the thread will wake up
         with suppress(BlockingIOError):
-            self._applyCommand(entry, called)
+            self._applyCommand(entry, on_result)
 
     def transfer_to(self, member: str | None, done: Callable[[bool], None]) -> None:
         """Transfer leadership to `member`, or to the most up-to-date peer.

@@ -37,8 +37,8 @@ from cluster.state_machine import Applied
 log = logging.getLogger(__name__)
 
 TICK_SECONDS = 0.05
-HOLD_SECONDS = 0.05
-ALONE_SECONDS = 0.3
+ELECTION_DELAY_SECONDS = 0.05
+SOLE_VOTER_LEASE_SECONDS = 0.3
 RETRY_SNAPSHOT_SECONDS = 60.0
 RETRY_DISK_SECONDS = 0.25
 JOURNAL_SPARE = 4
@@ -63,9 +63,9 @@ OnOutcome = Callable[[Applied | None, bool], None]
 """Callback for a proposal: its result, or None and whether it certainly was not applied."""
 
 
-def crash(why: str) -> None:
+def crash(reason: str) -> None:
     """Exit immediately. In-memory state cannot be trusted after a failed tick."""
-    log.critical("fatal Raft error, exiting: %s", why)
+    log.critical("fatal Raft error, exiting: %s", reason)
     logging.shutdown()
     os._exit(EXIT_FATAL)
 
@@ -105,7 +105,7 @@ class Raft:
         snapshot_entries: int,
         on_ready: Callable[[], None],
         on_applied: Callable[[Applied], None],
-        on_shown: Callable[[int | None], None] = lambda index: None,
+        on_peer_index: Callable[[int | None], None] = lambda index: None,
         on_installed: Callable[[int], None] = lambda index: None,
         on_members: Callable[[MemberChange | None], None] = lambda change: None,
         carrier: Callable[[Raft], Carrier] | None = None,
@@ -119,12 +119,12 @@ class Raft:
         self._snapshot_entries = snapshot_entries
         self._on_ready = on_ready
         self._on_applied = on_applied
-        self._on_shown = on_shown
+        self._on_peer_index = on_peer_index
         self._on_installed = on_installed
         self._on_members = on_members
         self._clock = clock
         self._crash = on_crash or crash
-        self._waiting: deque[Callable[[], None]] = deque()
+        self._scheduled: deque[Callable[[], None]] = deque()
         self._links: deque[Link] = deque()  # after the handshake, not yet used by the tick thread
         self._stopping = False
         self.stalled = False
@@ -135,15 +135,16 @@ class Raft:
         """Whether it may lack entries that it acknowledged, and so takes no part in elections."""
         journal.set_read_only_handler(self._wait_for_writable_disk)
         state.set_read_only_handler(self._wait_for_writable_disk)
-        self._wanted: list[tuple[int, Callable[[int | None], None]]] = []
-        self._not_before = 0.0
+        self._snapshot_requests: list[tuple[int, Callable[[int | None], None]]] = []
+        self._snapshot_retry_at = 0.0
         self._compaction: Compaction | None = None
-        self._compacted: list[Callable[[bool], None]] = []
-        self._looked_at = 0
-        self._shown: int | None = None
+        self._compaction_callbacks: list[Callable[[bool], None]] = []
+        self._compaction_checked_index = 0
+        self._peer_index: int | None = None
         self._quorum = False
         self._lease_until = -1.0
-        self._told: tuple[int, int] | None = None
+        # the commit index and last log index that the followers were sent in this tick
+        self._announced_position: tuple[int, int] | None = None
         self.member = journal.identity.member
         self._set_configuration(journal.configuration_at(journal.last_index))
         self._feed = ReplicaFeed(journal, snapshots, self._send, clock)
@@ -163,7 +164,7 @@ class Raft:
         self.carrier = carrier(self) if carrier is not None else self._create_connections()
         snapshots.backlog, snapshots.park = self.carrier.backlog, core.park
         if self.sole_voter:
-            core.start_election()  # nobody else could lead
+            core.start_election()  # there is no other candidate
         core.addOnTickCallback(self._after_commands)
         self._thread = threading.Thread(target=self._run, name="raft", daemon=True)
 
@@ -248,7 +249,7 @@ class Raft:
     def lease_seconds(self) -> float:
         """The minimum remaining duration of the lease."""
         if self.sole_voter or self.suspended:
-            return ALONE_SECONDS if self.ready else 0.0
+            return SOLE_VOTER_LEASE_SECONDS if self.ready else 0.0
         return max(0.0, self._lease_until - self._clock())
 
     @property
@@ -327,19 +328,19 @@ class Raft:
             answer(None, True)
             return
 
-        def called(applied: Applied | None, done: bool, certain: bool) -> None:
+        def on_result(applied: Applied | None, done: bool, certain: bool) -> None:
             answer(applied if done else None, not done and certain)
 
-        self._core.propose_entry(REGULAR + entry, called)
+        self._core.propose_entry(REGULAR + entry, on_result)
 
     def call(self, work: Callable[[], None]) -> None:
         """Schedule `work` on the tick thread, between two ticks."""
-        self._waiting.append(work)
+        self._scheduled.append(work)
         self._wake()
 
     def snapshot(self, done: Callable[[int | None], None]) -> None:
         """Take a snapshot. `done` runs on the tick thread with its index, or None on failure."""
-        self.call(lambda: self._wanted.append((self._state.applied[0], done)))
+        self.call(lambda: self._snapshot_requests.append((self._state.applied[0], done)))
 
     def compact(self, done: Callable[[bool], None]) -> None:
         """Return unused space to the disk. `done` gets whether it succeeded."""
@@ -348,7 +349,7 @@ class Raft:
             if index is None or not self._begin_compaction():
                 done(False)
             else:
-                self._compacted.append(done)
+                self._compaction_callbacks.append(done)
 
         self.snapshot(begin)
 
@@ -366,16 +367,16 @@ class Raft:
     def change(self, change: MemberChange, done: Callable[[bool], None]) -> None:
         """Change one member. Works on the leader, and for one change at a time (C9)."""
 
-        def called(_: Applied | None, changed: bool, __: bool) -> None:
+        def on_result(_: Applied | None, changed: bool, __: bool) -> None:
             done(changed)
 
-        def ask() -> None:
+        def propose_change() -> None:
             if not self.ready or change.member == self.member:
                 done(False)
             else:
-                self._core.propose_entry(configuration.encode(change), called)
+                self._core.propose_entry(configuration.encode(change), on_result)
 
-        self.call(ask)
+        self.call(propose_change)
 
     def transfer(self, member: str | None, done: Callable[[bool], None]) -> None:
         """Transfer leadership to `member`, or to the most up-to-date peer.
@@ -397,16 +398,16 @@ class Raft:
         """
 
         def read() -> None:
-            journal, left = self.journal, size
+            journal, remaining = self.journal, size
             if start <= journal.first_index:
                 done(None, self.commit)
                 return
             found: list[LogEntry] = []
             for index in range(start, self.commit + 1):
-                if left <= 0:
+                if remaining <= 0:
                     break
                 found.append(journal[index - journal.first_index])
-                left -= len(found[-1][0])
+                remaining -= len(found[-1][0])
             done(found, self.commit)
 
         self.call(read)
@@ -496,15 +497,20 @@ class Raft:
 
     def announced(self) -> bool:
         """Whether the followers were already sent the current commit index and all entries."""
-        told, self._told = self._told, None
-        return told == (self.commit, self.journal.last_index)
+        position, self._announced_position = self._announced_position, None
+        return position == (self.commit, self.journal.last_index)
 
     def apply(self, index: int, entry: bytes) -> Applied | None:
         """Sync the journal and apply a committed entry. Return its commands' outcome, if any."""
         self.journal.sync()  # nothing is applied that could still be lost
-        if self.leading and self.others and index == self.applied + 1 and self._told is None:
+        if (
+            self.leading
+            and self.others
+            and index == self.applied + 1
+            and self._announced_position is None
+        ):
             self._core.send_entries()  # so that all members apply at about the same time
-            self._told = self.commit, self.journal.last_index
+            self._announced_position = self.commit, self.journal.last_index
         term = self.journal.term_at(index)
         if term is None:
             raise Damaged(f"entry {index} is committed but not in the journal")
@@ -591,9 +597,15 @@ class Raft:
         core, now = self._core, self._clock()
         if not core.election_due(now):
             return
-        wanted = not self.others or core.asked_to_lead or self.peers.may_campaign()
-        if not self.voting or self.installing or self.abstains or self.suspended or not wanted:
-            core.postpone_election(now + HOLD_SECONDS)
+        may_campaign = not self.others or core.asked_to_lead or self.peers.may_campaign()
+        if (
+            not self.voting
+            or self.installing
+            or self.abstains
+            or self.suspended
+            or not may_campaign
+        ):
+            core.postpone_election(now + ELECTION_DELAY_SECONDS)
 
     def _after_commands(self) -> None:
         """Called in each tick, after new entries were appended and before it waits."""
@@ -610,32 +622,34 @@ class Raft:
             return
         self._quorum = peers.quorum()
         self._lease_until = peers.lease_until()
-        self.contact.update(peers.live_peers(), led=self._quorum, lease_until=self._lease_until)
+        self.contact.update(
+            peers.live_peers(), has_leader=self._quorum, lease_until=self._lease_until
+        )
 
     def _between_ticks(self) -> None:
         if self.stalled:
             self.stalled = False
             log.warning("the disk is writable again")
-        while self._waiting:
-            self._waiting.popleft()()
+        while self._scheduled:
+            self._scheduled.popleft()()
         while self._links:
             link = self._links.popleft()
             if isinstance(self.carrier, RaftConnections):
                 self.carrier.adopt(link)
-        shown = self.peers.slowest_applied() if self.others else None
-        if shown != self._shown:
-            self._shown = shown
-            self._on_shown(shown)
-        self._move_snapshots()
+        peer_index = self.peers.slowest_applied() if self.others else None
+        if peer_index != self._peer_index:
+            self._peer_index = peer_index
+            self._on_peer_index(peer_index)
+        self._advance_snapshot_transfers()
         if not self.snapshots.idle:
             return
         if self.snapshots.failed():
-            self._not_before = self._clock() + RETRY_SNAPSHOT_SECONDS
-            self._answer_snapshots(None)
+            self._snapshot_retry_at = self._clock() + RETRY_SNAPSHOT_SECONDS
+            self._complete_snapshot_requests(None)
         if self.snapshots.meta is not None:
-            self._answer_snapshots(self.snapshots.meta.index)
+            self._complete_snapshot_requests(self.snapshots.meta.index)
         self._compact()
-        if self._wanted or self._snapshot_due():
+        if self._snapshot_requests or self._snapshot_due():
             self._core.compact(again=self.snapshots.meta is None)
 
     def _begin_compaction(self) -> bool:
@@ -650,8 +664,8 @@ class Raft:
     def _compact(self) -> None:
         """Check after each snapshot whether compaction is worthwhile, and continue one in progress."""
         meta = self.snapshots.meta
-        if meta is not None and meta.index != self._looked_at:
-            self._looked_at = meta.index
+        if meta is not None and meta.index != self._compaction_checked_index:
+            self._compaction_checked_index = meta.index
             if should_compact(self._state.size(), meta.size):
                 log.info(
                     "compacting the tables: %d bytes on disk, %d in use",
@@ -660,7 +674,7 @@ class Raft:
                 )
                 self._begin_compaction()
             elif self.journal.size > JOURNAL_SPARE * self._snapshot_bytes:
-                self._shorten_journal()
+                self._compact_journal()
         if self._compaction is None:
             return
         done = self._compaction.step(may_end=not self.snapshots.moving)
@@ -669,20 +683,20 @@ class Raft:
             return
         self._compaction = None
         if done:
-            self._shorten_journal()
+            self._compact_journal()
             log.info("compacted the tables to %d bytes", self._state.size())
-        waiting, self._compacted = self._compacted, []
-        for tell in waiting:
-            tell(done)
+        waiting, self._compaction_callbacks = self._compaction_callbacks, []
+        for callback in waiting:
+            callback(done)
 
-    def _shorten_journal(self) -> None:
+    def _compact_journal(self) -> None:
         if self.journal.bytes <= JOURNAL_REWRITE_BYTES_MAX:
             try:
                 self.journal.compact()
             except DiskFull as error:
                 log.warning("journal compaction failed: %s", error)
 
-    def _move_snapshots(self) -> None:
+    def _advance_snapshot_transfers(self) -> None:
         """Continue sending a snapshot, and install one that has arrived completely."""
         if self.snapshots.sending:
             if self.snapshots.refill():
@@ -695,15 +709,15 @@ class Raft:
         if progress is not None and leader is not None:
             transfer, number = progress
             self._send(leader, {"type": "taken", "transfer": transfer, "number": number})
-        arrived = self.snapshots.pop_received()
-        if arrived is None:
+        received = self.snapshots.pop_received()
+        if received is None:
             return
-        if arrived.meta.index <= self.commit:
-            self.snapshots.discard_received(arrived)
+        if received.meta.index <= self.commit:
+            self.snapshots.discard_received(received)
             return
-        self.snapshots.install_received(arrived)
+        self.snapshots.install_received(received)
         self.history.reload()
-        meta = arrived.meta
+        meta = received.meta
         if not self._core.resume_from_snapshot(meta.index):
             self._crash(f"the snapshot at {meta.index} could not be installed")
             return
@@ -715,26 +729,26 @@ class Raft:
             answer = {"next_node_idx": meta.index + 1, "reset": True, "success": True}
             self.guard.outgoing(leader, {"type": "next_node_idx", **answer})
 
-    def _answer_snapshots(self, index: int | None) -> None:
+    def _complete_snapshot_requests(self, index: int | None) -> None:
         """Complete the snapshot requests that `index` satisfies. None fails all of them."""
-        waiting, self._wanted = self._wanted, []
-        for wanted, done in waiting:
-            if index is None or wanted <= index:
+        waiting, self._snapshot_requests = self._snapshot_requests, []
+        for min_index, done in waiting:
+            if index is None or min_index <= index:
                 done(index)
             else:
-                self._wanted.append((wanted, done))
+                self._snapshot_requests.append((min_index, done))
 
     def _snapshot_due(self) -> bool:
-        if self._clock() < self._not_before:
+        if self._clock() < self._snapshot_retry_at:
             return False
         journal = self.journal
-        unguarded = self.snapshots.meta is None and journal.first_index > 0
-        lent = self.snapshots.sending or self.snapshots.lent
+        snapshot_missing = self.snapshots.meta is None and journal.first_index > 0
+        transferring = self.snapshots.sending or self.snapshots.lent
         # a member that receives a snapshot should find the following entries here
-        most = 4 if lent else 1
-        return unguarded or (
-            journal.bytes > most * self._snapshot_bytes
-            or len(journal) > most * self._snapshot_entries
+        factor = 4 if transferring else 1
+        return snapshot_missing or (
+            journal.bytes > factor * self._snapshot_bytes
+            or len(journal) > factor * self._snapshot_entries
         )
 
     def _wake(self) -> None:

@@ -30,7 +30,7 @@ RECEIVE_BYTES: Final = 256 << 10
 PARTS_MAX: Final = 64
 SILENT_SECONDS: Final = 2.0
 STALL_SECONDS: Final = 0.3
-KEPT_BYTES_MAX: Final = 1 << 20
+CONSUMED_BYTES_MAX: Final = 1 << 20
 
 
 class Poller(Protocol):
@@ -55,7 +55,7 @@ class RaftConnection:
     ) -> None:
         self.open = True
         self.backlog = 0
-        self.heard = time.monotonic()
+        self.received_at = time.monotonic()
         self._seal = link.seal
         self._socket = link.socket
         self._poller = poller
@@ -63,7 +63,7 @@ class RaftConnection:
         self._on_end = on_end
         self._out: deque[memoryview] = deque()
         self._in = bytearray()
-        self._at = 0
+        self._offset = 0
         self._writing = False
         poller.subscribe(self._socket.fileno(), self._event, READABLE | BROKEN)
 
@@ -128,30 +128,30 @@ class RaftConnection:
             self._out.popleft()
 
     def _receive(self) -> None:
-        got, ended = 0, False
+        received, ended = 0, False
         try:
-            while got < READ_BYTES_MAX:
-                more = self._socket.recv(RECEIVE_BYTES)
-                if not more:
+            while received < READ_BYTES_MAX:
+                chunk = self._socket.recv(RECEIVE_BYTES)
+                if not chunk:
                     ended = True
                     break
-                self._in += more
-                got += len(more)
+                self._in += chunk
+                received += len(chunk)
         except BlockingIOError:
             pass
         except OSError as error:
             log.info("Raft connection failed: %s", error)
             ended = True
-        if got:
-            self.heard = time.monotonic()
+        if received:
+            self.received_at = time.monotonic()
             self._frames()
         if ended:
             self.end()
 
     def _frames(self) -> None:
-        while self.open and len(self._in) - self._at >= 4:
-            start = self._at + 4
-            length = int.from_bytes(self._in[self._at : start], "big")
+        while self.open and len(self._in) - self._offset >= 4:
+            start = self._offset + 4
+            length = int.from_bytes(self._in[self._offset : start], "big")
             if not TAG_BYTES <= length <= FRAME_BYTES_MAX + TAG_BYTES:
                 log.warning("closing Raft connection: invalid frame length %d", length)
                 self.end()
@@ -161,17 +161,17 @@ class RaftConnection:
             try:
                 with memoryview(self._in) as view:
                     content = self._seal.open(bytes(view[start : start + length]))
-                self._at = start + length
+                self._offset = start + length
                 self._on_frame(content)
             except LinkRefused as error:
                 log.warning("closing Raft connection: %s", error)
                 self.end()
-        if self._at == len(self._in):
+        if self._offset == len(self._in):
             self._in.clear()
-            self._at = 0
-        elif self._at > KEPT_BYTES_MAX:
-            del self._in[: self._at]
-            self._at = 0
+            self._offset = 0
+        elif self._offset > CONSUMED_BYTES_MAX:
+            del self._in[: self._offset]
+            self._offset = 0
 
 
 class RaftConnections:
@@ -189,40 +189,40 @@ class RaftConnections:
         self._connected = connected
         self._ended = ended
         self._receive = receive
-        self._wires: dict[str, RaftConnection] = {}
-        self._looked = time.monotonic()
+        self._connections: dict[str, RaftConnection] = {}
+        self._checked_at = time.monotonic()
 
     def adopt(self, link: Link) -> None:
         """Register an authenticated connection, replacing any older one to that member."""
         member = link.peer.member
         self.drop(member)
-        wire = RaftConnection(
+        connection = RaftConnection(
             link,
             self._poller,
             lambda content: self._receive(member, content),
-            lambda: self._on_end(member, wire),
+            lambda: self._on_end(member, connection),
         )
-        self._wires[member] = wire
+        self._connections[member] = connection
         self._connected(member)
 
     def send(self, member: str, content: bytes) -> bool:
         """Queue a frame for a member. Return False if there is no open connection."""
-        wire = self._wires.get(member)
-        return wire is not None and wire.send(content)
+        connection = self._connections.get(member)
+        return connection is not None and connection.send(content)
 
     def backlog(self, member: str) -> int:
         """The number of bytes queued for a member that the kernel has not accepted yet."""
-        wire = self._wires.get(member)
-        return 0 if wire is None else wire.backlog
+        connection = self._connections.get(member)
+        return 0 if connection is None else connection.backlog
 
     def has(self, member: str) -> bool:
         """Whether there is a connection to a member."""
-        return member in self._wires
+        return member in self._connections
 
     def drop(self, member: str) -> None:
         """Close the connection to a member, if there is one."""
-        if (wire := self._wires.get(member)) is not None:
-            wire.end()
+        if (connection := self._connections.get(member)) is not None:
+            connection.end()
 
     def end_silent(self) -> None:
         """Close connections that received nothing for SILENT_SECONDS, despite regular pings.
@@ -230,20 +230,23 @@ class RaftConnections:
         Time during which this thread was stalled does not count.
         """
         now = time.monotonic()
-        held_up, self._looked = now - self._looked, now
-        for wire in list(self._wires.values()):
-            if held_up > STALL_SECONDS:
-                wire.heard += held_up
-            if wire.heard < now - SILENT_SECONDS:
-                log.info("closing Raft connection: no data received for %.1f s", now - wire.heard)
-                wire.end()
+        elapsed, self._checked_at = now - self._checked_at, now
+        for connection in list(self._connections.values()):
+            if elapsed > STALL_SECONDS:
+                connection.received_at += elapsed
+            if connection.received_at < now - SILENT_SECONDS:
+                log.info(
+                    "closing Raft connection: no data received for %.1f s",
+                    now - connection.received_at,
+                )
+                connection.end()
 
     def close(self) -> None:
         """Close the connections to all members."""
-        for wire in list(self._wires.values()):
-            wire.end()
+        for connection in list(self._connections.values()):
+            connection.end()
 
-    def _on_end(self, member: str, wire: RaftConnection) -> None:
-        if self._wires.get(member) is wire:
-            del self._wires[member]
+    def _on_end(self, member: str, connection: RaftConnection) -> None:
+        if self._connections.get(member) is connection:
+            del self._connections[member]
             self._ended(member)

@@ -229,7 +229,7 @@ def reconcile(
             meta = snapshot_files.load(directory / SNAPSHOTS)
             if len(journal) < len(FIRST):
                 _begin(journal, state, meta, directory, name)
-            check_entry_version(state.words)
+            check_entry_version(state.entry_version)
             journal.raise_format()
             _ensure_consistent(journal, state, meta, directory)
             _replay_committed(journal, state)

@@ -108,10 +108,10 @@ class _IncomingTransfer:
     number: int = 0
     pending: list[bytes] = field(default_factory=list)
     written: int = 0
-    told: int = 0
+    acknowledged: int = 0
     busy: bool = False
-    whole: bool = False
-    given_up: bool = False
+    complete: bool = False
+    aborted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,17 +143,17 @@ class Snapshots:
         self._journal = journal
         self._cluster = journal.identity.cluster
         self._room = room
-        self._beside = beside or _in_thread
+        self._run_in_background = beside or _in_thread
         self._phase = IDLE
         self._failed = False
-        self._cut_to: int | None = None
+        self._truncate_to: int | None = None
         self._lock = threading.Lock()
         self._threads: list[threading.Thread] = []
         self._sending: dict[Any, _OutgoingTransfer] = {}
         self._receiving: _IncomingTransfer | None = None
         self._last: _IncomingTransfer | None = None
         self._installing = False
-        self._arrived: ReceivedSnapshot | None = None
+        self._received: ReceivedSnapshot | None = None
         self._failure = (0, "")  # the snapshot index and error of the last failed transfer
         self._sender_waits = False  # for acknowledgments of a transfer that was abandoned
         self._restart_at: float | None = None
@@ -180,12 +180,12 @@ class Snapshots:
         phase = self._phase
         if phase in (DONE, FAILED):
             self._phase, self._failed = IDLE, phase == FAILED
-        return phase, self._cut_to
+        return phase, self._truncate_to
 
     def serialize(self, data: tuple[object, LogEntry, LogEntry, set[object]], id_: int) -> None:
         """Begin a copy on the tick thread, where the rows are exactly at entry `data[1]`."""
         _, last, before, _ = data
-        self._phase, self._cut_to = RUNNING, id_
+        self._phase, self._truncate_to = RUNNING, id_
         size = self._state.size()
         if not self._room(size):
             log.warning("snapshot at %d skipped: not enough disk space for %d bytes", last[1], size)
@@ -229,9 +229,9 @@ class Snapshots:
         if self._last is not None:
             with suppress(OSError):
                 self._last.file.close()
-        if self._arrived is not None:
-            self._arrived.rows.discard()
-            self._arrived = None
+        if self._received is not None:
+            self._received.rows.discard()
+            self._received = None
 
     # Using the newest snapshot
 
@@ -364,7 +364,7 @@ class Snapshots:
         A sender of any version otherwise waits forever for its chunks to be acknowledged.
         """
         receiving = self._receiving
-        if receiving is not None and receiving.given_up:
+        if receiving is not None and receiving.aborted:
             self._receiving, self._sender_waits = None, True
         elif receiving is not None and receiving.meta.index <= self._state.applied[0]:
             self._abort_receiving()  # another leader has sent the entries instead
@@ -398,11 +398,11 @@ class Snapshots:
             return False  # of another transfer, or a piece is missing: the sender starts again
         receiving.number += 1
         with self._lock:
-            if receiving.given_up:
+            if receiving.aborted:
                 self._receiving = None
                 return False
             receiving.pending.append(piece.content)
-            receiving.whole = self._installing = last
+            receiving.complete = self._installing = last
             starts, receiving.busy = not receiving.busy, True
         self._sender_waits = False
         if last:
@@ -414,14 +414,14 @@ class Snapshots:
     def progress(self) -> tuple[bytes, int] | None:
         """Return the transfer ID and the last written chunk, if there was progress."""
         receiving = self._receiving
-        if receiving is None or receiving.written == receiving.told:
+        if receiving is None or receiving.written == receiving.acknowledged:
             return None
-        receiving.told = receiving.written
-        return receiving.id, receiving.told
+        receiving.acknowledged = receiving.written
+        return receiving.id, receiving.acknowledged
 
     def pop_received(self) -> ReceivedSnapshot | None:
         """Pop the fully received snapshot, if any. The caller must install or discard it."""
-        found, self._arrived = self._arrived, None
+        found, self._received = self._received, None
         return found
 
     def discard_received(self, arrived: ReceivedSnapshot) -> None:
@@ -454,7 +454,7 @@ class Snapshots:
         if receiving is None:
             return
         with self._lock:
-            receiving.given_up = True
+            receiving.aborted = True
             if receiving.busy:
                 return  # the job that writes it deletes it
         _discard(receiving)
@@ -465,8 +465,8 @@ class Snapshots:
             while True:
                 with self._lock:
                     pieces, receiving.pending = receiving.pending, []
-                    if not pieces or receiving.given_up:
-                        receiving.busy, whole = False, receiving.whole
+                    if not pieces or receiving.aborted:
+                        receiving.busy, complete = False, receiving.complete
                         break
                 for content in pieces:
                     receiving.file.write(content)
@@ -474,9 +474,9 @@ class Snapshots:
         except OSError as error:
             self._fail(receiving, error)
             return
-        if receiving.given_up:
+        if receiving.aborted:
             _discard(receiving)
-        elif whole:
+        elif complete:
             self._prepare(receiving)
 
     def _fail(self, receiving: _IncomingTransfer, error: Exception) -> None:
@@ -484,8 +484,8 @@ class Snapshots:
         self._record_failure(receiving.meta, error)
         _discard(receiving)
         with self._lock:
-            receiving.given_up, receiving.busy, receiving.pending = True, False, []
-            if receiving.whole:
+            receiving.aborted, receiving.busy, receiving.pending = True, False, []
+            if receiving.complete:
                 self._installing = False
 
     def _record_failure(self, meta: Meta, error: Exception) -> None:
@@ -521,7 +521,7 @@ class Snapshots:
         except Exception as error:
             self._fail(receiving, error)
         else:
-            self._arrived = ReceivedSnapshot(receiving.meta, rows)
+            self._received = ReceivedSnapshot(receiving.meta, rows)
 
     def _take(
         self,
@@ -564,7 +564,7 @@ class Snapshots:
 
     def _run(self, work: Callable[[], None]) -> None:
         self._threads = [one for one in self._threads if one.is_alive()]
-        if (thread := self._beside(work)) is not None:
+        if (thread := self._run_in_background(work)) is not None:
             self._threads.append(thread)
 
 

@@ -31,7 +31,7 @@ REMEMBERED = 65_536
 
 APPLIED = b"applied"
 SCHEMA = b"schema"
-WORDS = b"words"
+ENTRY_VERSION = b"words"
 HEADER = 12
 
 
@@ -108,7 +108,7 @@ def apply(index: int, term: int, entry: bytes, rows: Rows) -> Applied:
         if known is not None:
             outcome = Outcome(known[8]) if known else Outcome.REFUSED
         else:
-            outcome = _apply_command(index, proposal.word, _CachedRows(rows), changed)
+            outcome = _apply_command(index, proposal.command, _CachedRows(rows), changed)
             rows.put(Space.PROPOSALS, proposal.id, _u64(index) + bytes((outcome,)))
             fresh += proposal.id
         outcomes.append((proposal.id, outcome))
@@ -117,7 +117,7 @@ def apply(index: int, term: int, entry: bytes, rows: Rows) -> Applied:
     _expire_proposal_ids(index - REMEMBERED, rows)
     version = log_entries.version_of(entry)
     if version > 1 and version > entry_version_of(rows):
-        rows.put(Space.META, WORDS, bytes((version,)))
+        rows.put(Space.META, ENTRY_VERSION, bytes((version,)))
     mark(index, term, rows)
     return Applied(index, tuple(outcomes), tuple(changed))
 
@@ -141,7 +141,7 @@ def schema_of(rows: Rows) -> tuple[int, bytes]:
 
 def entry_version_of(rows: Rows) -> int:
     """The version for new entries, which all members support."""
-    value = rows.get(Space.META, WORDS)
+    value = rows.get(Space.META, ENTRY_VERSION)
     return value[0] if value else 1
 
 
@@ -166,9 +166,9 @@ def key_of_index_row(row: bytes) -> bytes:
 
 
 def _apply_command(
-    index: int, word: log_entries.Command, rows: Rows, changed: dict[bytes, None]
+    index: int, command: log_entries.Command, rows: Rows, changed: dict[bytes, None]
 ) -> Outcome:
-    match word:
+    match command:
         case log_entries.Commit(points, ranges, writes):
             if not _reads_unchanged(points, ranges, rows):
                 return Outcome.CONFLICT
@@ -241,7 +241,7 @@ def _well_formed(proposal: log_entries.Proposal) -> bool:
     """Validate IDs, keys and numbers, because invalid data must never make `apply` raise."""
     if len(proposal.id) != log_entries.PROPOSAL_ID_BYTES:
         return False
-    match proposal.word:
+    match proposal.command:
         case log_entries.Commit(points, ranges, writes):
             keys = [point.key for point in points] + [one.start for one in ranges] + _keys(writes)
         case log_entries.Stage(migration, part, writes):

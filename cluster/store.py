@@ -487,7 +487,7 @@ class Store:
     @property
     def entry_version(self) -> int:
         """The version in which new entries are written."""
-        return self._state.words
+        return self._state.entry_version
 
     async def raise_entry_version(self, version: int) -> None:
         """Write new entries in `version`, which every member must support. Raises NoLeader."""
@@ -516,11 +516,11 @@ class Store:
             raise TooLarge(f"a command of {len(item)} bytes, more than {PROPOSAL_BYTES_MAX}")
         return (await self._replicate(id, item, deadline))[0]
 
-    def _encode(self, word: log_entries.Command) -> tuple[bytes, bytes]:
+    def _encode(self, command: log_entries.Command) -> tuple[bytes, bytes]:
         """Return a new proposal ID and the encoded proposal."""
         self._counter += 1
         id = self._origin + self._counter.to_bytes(8, "big")
-        return id, log_entries.encode(log_entries.Proposal(id, word))
+        return id, log_entries.encode(log_entries.Proposal(id, command))
 
     async def _replicate(self, id: bytes, item: bytes, deadline: float) -> tuple[Outcome, int]:
         """Like `propose`, but also return the index of the entry."""
@@ -596,7 +596,7 @@ class Store:
             self.post(self._complete_batch, sent, done, certain)
 
         items = [pending.item for pending in batch]
-        self._raft.propose(log_entries.join(items, self._state.words), answer)
+        self._raft.propose(log_entries.join(items, self._state.entry_version), answer)
 
     def _complete_batch(self, sent: _InFlightBatch, done: Applied | None, certain: bool) -> None:
         if sent.timer is None:

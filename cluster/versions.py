@@ -72,7 +72,7 @@ class Versions:
         """
         own, store = self._own(), self._store
         newest = log_entries.automatic_version(own.words)
-        if not raft.ready or (state.words >= newest and is_current(state, store.schema)):
+        if not raft.ready or (state.entry_version >= newest and is_current(state, store.schema)):
             return
         async with self.lock:
             required = raft.others | {

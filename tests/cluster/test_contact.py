@@ -11,68 +11,70 @@ NOBODY: frozenset[str] = frozenset()
 TICK = 0.05
 
 
-class Facts:
+class RaftState:
     others = OTHERS
     voters = OTHERS | {"0/a"}
 
 
-class Life:
-    """A member whose time passes when the test says so."""
+class Member:
+    """A member with a manual clock."""
 
     def __init__(self) -> None:
         self.now = 100.0
-        self.contact = Contact(Facts(), lambda: self.now)
+        self.contact = Contact(RaftState(), lambda: self.now)
 
-    def passes(self, seconds: float, heard: frozenset[str], *, led: bool = False) -> bool:
-        """Let time pass in ticks; whether it was cut off at any of them."""
+    def advance(
+        self, seconds: float, live_peers: frozenset[str], *, has_leader: bool = False
+    ) -> bool:
+        """Advance the clock in ticks. Return whether the member was cut off at any of them."""
         cut = False
         for _ in range(round(seconds / TICK)):
             self.now += TICK
-            lease = self.now + 1 if led else 0.0
-            self.contact.update(heard, led=led, lease_until=lease)
+            lease = self.now + 1 if has_leader else 0.0
+            self.contact.update(live_peers, has_leader=has_leader, lease_until=lease)
             cut = cut or self.contact.cut_off
         return cut
 
 
 @pytest.fixture
-def life() -> Life:
-    """One that has been well for a while."""
-    life = Life()
-    assert not life.passes(10, OTHERS, led=True)
-    return life
+def member() -> Member:
+    """A member that has been healthy for ten seconds."""
+    member = Member()
+    assert not member.advance(10, OTHERS, has_leader=True)
+    return member
 
 
-def test_it_is_cut_off_when_it_hears_too_few_and_no_more_when_it_hears_them(life: Life) -> None:
-    assert life.passes(1, NOBODY)
-    assert life.contact.cut_off
-    life.passes(TICK, frozenset({"1/b"}), led=True)
-    assert not life.contact.cut_off
+def test_a_member_is_cut_off_only_while_no_majority_is_reachable(member: Member) -> None:
+    assert member.advance(1, NOBODY)
+    assert member.contact.cut_off
+    member.advance(TICK, frozenset({"1/b"}), has_leader=True)
+    assert not member.contact.cut_off
 
 
-def test_an_election_is_waited_for_and_a_majority_that_elects_nobody_is_not(life: Life) -> None:
-    assert not life.passes(LEADERLESS_SECONDS - 1, OTHERS)
-    assert life.passes(2, OTHERS)
+def test_a_leaderless_member_is_cut_off_only_after_the_timeout(member: Member) -> None:
+    assert not member.advance(LEADERLESS_SECONDS - 1, OTHERS)
+    assert member.advance(2, OTHERS)
 
 
-def test_a_start_waits_for_the_others_a_while() -> None:
-    life = Life()
-    assert not life.passes(START_SECONDS, NOBODY)
-    assert life.passes(1, NOBODY)
+def test_a_starting_member_has_a_grace_period() -> None:
+    member = Member()
+    assert not member.advance(START_SECONDS, NOBODY)
+    assert member.advance(1, NOBODY)
 
 
-def test_a_pause_is_not_the_silence_of_the_others(life: Life) -> None:
-    life.now += 60
-    assert not life.passes(RECONNECT_SECONDS, NOBODY)
-    assert not life.passes(1, OTHERS, led=True)
-    life.now += 60
-    assert life.passes(RECONNECT_SECONDS + 1, NOBODY)
+def test_a_local_pause_is_not_mistaken_for_a_partition(member: Member) -> None:
+    member.now += 60
+    assert not member.advance(RECONNECT_SECONDS, NOBODY)
+    assert not member.advance(1, OTHERS, has_leader=True)
+    member.now += 60
+    assert member.advance(RECONNECT_SECONDS + 1, NOBODY)
 
 
-def test_who_has_not_applied_an_entry_is_named_until_it_believes_no_more(life: Life) -> None:
+def test_a_lagging_member_is_listed_until_its_stale_reads_expire(member: Member) -> None:
     applied = {"1/b": 7, "2/c": 6}
-    assert list(life.contact.stale_members(OTHERS, applied, 7, 60)) == ["c"]
-    assert life.contact.stale_members(OTHERS, applied, 6, 60) == {}
-    life.passes(50, frozenset({"1/b"}), led=True)
-    assert 10 < life.contact.stale_members(OTHERS, applied, 7, 60)["c"] < 15
-    life.passes(20, frozenset({"1/b"}), led=True)
-    assert life.contact.stale_members(OTHERS, applied, 7, 60) == {}
+    assert list(member.contact.stale_members(OTHERS, applied, 7, 60)) == ["c"]
+    assert member.contact.stale_members(OTHERS, applied, 6, 60) == {}
+    member.advance(50, frozenset({"1/b"}), has_leader=True)
+    assert 10 < member.contact.stale_members(OTHERS, applied, 7, 60)["c"] < 15
+    member.advance(20, frozenset({"1/b"}), has_leader=True)
+    assert member.contact.stale_members(OTHERS, applied, 7, 60) == {}

@@ -157,10 +157,10 @@ async def test_a_member_returns_while_its_old_connection_is_half_open(members, m
     replica = await members.join("r", a, replica=True)
     await until(replica.lease_valid)
     member, end, leaked = replica.raft.member, RaftConnection.end, []
-    wires = set(replica.raft.carrier._wires.values())
+    connections = set(replica.raft.carrier._connections.values())
 
     def power_cut(wire: RaftConnection) -> None:
-        if wire in wires:
+        if wire in connections:
             leaked.append(wire._socket)
         else:
             end(wire)

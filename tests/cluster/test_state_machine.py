@@ -34,11 +34,11 @@ class Rows:
         )
 
 
-def entry(*words: log_entries.Command, first: int = 0) -> bytes:
+def entry(*commands: log_entries.Command, first: int = 0) -> bytes:
     return log_entries.join(
         [
-            log_entries.encode(Proposal((first + at).to_bytes(16, "big"), word))
-            for at, word in enumerate(words)
+            log_entries.encode(Proposal((first + at).to_bytes(16, "big"), command))
+            for at, command in enumerate(commands)
         ]
     )
 
@@ -57,7 +57,7 @@ def test_a_range_conflicts_after_the_deletion_of_a_row_that_is_not_its_newest() 
     assert outcomes(done) == [Outcome.COMMITTED, Outcome.COMMITTED, Outcome.CONFLICT]
 
 
-def test_a_proposal_is_applied_once_however_often_it_is_in_the_log() -> None:
+def test_a_duplicate_proposal_is_applied_once() -> None:
     rows = Rows()
     once = entry(Commit((), (), (Write(b"t\0k\0", b"1"),)))
     assert state_machine.apply(2, 1, once, rows).changed == (b"t\0k\0",)
@@ -79,7 +79,7 @@ def test_the_outcome_of_a_conflict_is_remembered_too() -> None:
     assert rows.get(Space.ROWS, b"t\0k\0") is None
 
 
-def test_of_two_in_one_entry_that_read_the_same_the_second_loses() -> None:
+def test_the_second_of_two_conflicting_proposals_in_one_entry_fails() -> None:
     rows = Rows()
     both = Commit((Point(b"t\0k\0", 0),), (), (Write(b"t\0k\0", b"1"),))
     assert outcomes(state_machine.apply(2, 1, entry(both, both), rows)) == [
@@ -88,7 +88,7 @@ def test_of_two_in_one_entry_that_read_the_same_the_second_loses() -> None:
     ]
 
 
-def test_proposals_are_forgotten_by_log_index() -> None:
+def test_proposal_ids_expire_by_log_index() -> None:
     rows = Rows()
     once = entry(Commit((), (), (Write(b"t\0k\0", b"1"),)))
     state_machine.apply(2, 1, once, rows)
@@ -112,7 +112,7 @@ def test_index_rows_follow_their_row() -> None:
     assert list(rows.scan(Space.ROWS, b"", b"\xff")) == []
 
 
-def test_a_row_that_is_written_twice_by_one_word_is_as_it_was_written_last() -> None:
+def test_the_last_write_to_a_row_in_one_command_wins() -> None:
     rows, key = Rows(), b"t\0k\0"
     first, last = Write(key, b"1", (b"t.i\0a\0k\0",)), Write(key, b"2", (b"t.i\0b\0k\0",))
     state_machine.apply(2, 1, entry(Commit((Point(key, 0),), (), (first, last))), rows)
@@ -123,7 +123,7 @@ def test_a_row_that_is_written_twice_by_one_word_is_as_it_was_written_last() -> 
     assert list(rows.scan(Space.ROWS, b"", b"\xff")) == []
 
 
-def test_staged_writes_are_seen_only_when_the_migration_is_whole() -> None:
+def test_staged_writes_are_visible_only_after_the_migration_completes() -> None:
     rows = Rows()
     id_, other = b"m" * 16, b"o" * 16
     write = (Write(b"t\0k\0", b"1"),)
@@ -161,7 +161,7 @@ writes = st.lists(
     max_size=3,
 ).map(tuple)
 numbers = st.integers(-1, 1 << 63)
-words = st.one_of(
+commands = st.one_of(
     st.builds(
         Commit,
         st.lists(st.builds(Point, keys, numbers), max_size=2).map(tuple),
@@ -173,11 +173,13 @@ words = st.one_of(
 )
 
 
-@given(st.lists(st.tuples(st.binary(max_size=17), words), max_size=5))
+@given(st.lists(st.tuples(st.binary(max_size=17), commands), max_size=5))
 def test_no_data_makes_apply_raise_and_equal_entries_make_equal_rows(
     proposals: list[tuple[bytes, log_entries.Command]],
 ) -> None:
-    data = log_entries.join([log_entries.encode(Proposal(id_, word)) for id_, word in proposals])
+    data = log_entries.join(
+        [log_entries.encode(Proposal(id_, command)) for id_, command in proposals]
+    )
     one, two = Rows(), Rows()
     assert state_machine.apply(5, 2, data, one) == state_machine.apply(5, 2, data, two)
     assert one.data == two.data

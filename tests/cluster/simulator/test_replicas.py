@@ -57,7 +57,7 @@ def test_counting_a_replica_toward_a_lease_or_read_index_is_detected(monkeypatch
     real = Peers._quorum_confirmed_at
 
     def confirmed_at(peers):
-        return max([real(peers), *(peers._acked.get(one, -9.0) for one in peers._facts.replicas)])
+        return max([real(peers), *(peers._acked_at.get(one, -9.0) for one in peers._raft.replicas)])
 
     monkeypatch.setattr(Peers, "_quorum_confirmed_at", confirmed_at)
     with pytest.raises(Broken, match="holds a lease without a majority"):
@@ -71,13 +71,13 @@ def test_a_campaigning_replica_is_detected(monkeypatch):
 
 
 def test_ignoring_the_lease_of_a_replica_is_detected(monkeypatch):
-    real = Peers._settled
+    real = Peers._revocation_confirmed
 
     def settled(peers, index, now):
-        for replica in peers._facts.replicas:
-            peers._granted.pop(replica, None)
+        for replica in peers._raft.replicas:
+            peers._lease_expiry.pop(replica, None)
         return real(peers, index, now)
 
-    monkeypatch.setattr(Peers, "_settled", settled)
+    monkeypatch.setattr(Peers, "_revocation_confirmed", settled)
     with pytest.raises(Broken, match="reads by lease"):
         run_seeds(0, 100)

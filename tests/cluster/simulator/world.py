@@ -52,7 +52,7 @@ class Unguarded(MessageFilter):
 
     def outgoing(self, member: str, message: Message) -> bool:
         if message["type"] == "next_node_idx":
-            message["term"] = self._facts.term
+            message["term"] = self._raft.term
         return self._send(member, message)
 
     def incoming(self, member: str, message: Message) -> None:
