@@ -8,8 +8,7 @@ from collections.abc import Iterator
 from jinja2.ext import Extension
 from jinja2.lexer import Token, TokenStream
 
-LINE_BREAK = re.compile(r"\n\s*")
-LINE_BREAK_ENDING_TAG = re.compile(r"\n\s*>")
+LINE_BREAK = re.compile(r"\n\s*(>)?")
 
 
 class CollapseWhitespace(Extension):
@@ -22,7 +21,8 @@ class CollapseWhitespace(Extension):
     def filter_stream(self, stream: TokenStream) -> Iterator[Token]:
         for token in stream:
             if token.type == "data":
-                text = LINE_BREAK_ENDING_TAG.sub(">", token.value)
-                yield token._replace(value=LINE_BREAK.sub(" ", text))
+                # No space is needed before the end of a tag.
+                text = LINE_BREAK.sub(lambda match: match[1] or " ", token.value)
+                yield token._replace(value=text)
             else:
                 yield token
