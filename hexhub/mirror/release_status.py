@@ -96,6 +96,14 @@ class ReleaseStatuses:
             or self.known(package.name, each.version, package).state is State.PRESENT
         )
 
+    def removed_versions(self, name: str, package: wire.RegistryPackage | None) -> set[str]:
+        """Return the versions known to be removed, given the cached registry entry if any."""
+        return {
+            version
+            for version in self._removals.versions(name)
+            if self.known(name, version, package).state is State.REMOVED
+        }
+
     async def lookup(self, name: str, version: str, checksum: str | None = None) -> ReleaseStatus:
         """Return the current status. An upstream failure is a status, not an exception.
 

@@ -60,6 +60,10 @@ class UpstreamLicenses:
         except HubError:
             return replace(package, licenses=await self._of_cached(package, version))
 
+    async def attach_cached(self, package: wire.RegistryPackage) -> wire.RegistryPackage:
+        """The package with the licenses of its newest cached tarball, without a request."""
+        return replace(package, licenses=await self._of_cached(package, None))
+
     async def require(
         self, package: wire.RegistryPackage, version: str | None = None
     ) -> wire.RegistryPackage:

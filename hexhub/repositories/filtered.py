@@ -5,7 +5,7 @@ Hosted public packages are never filtered: the rules of `hexpm` apply only to up
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections import Counter
 from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
@@ -16,14 +16,15 @@ from hexhub.domain.catalog import registry
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import NotFound
 from hexhub.formats import registry as wire
-from hexhub.repositories import SignedResource, signing
+from hexhub.repositories import SignedResource, blocked_releases, signing
+from hexhub.repositories.blocked_releases import Blocked, BlockedMemo
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC, Package, Release
 
 if TYPE_CHECKING:
-    from cluster import Store, View
+    from cluster import Change, Store, View
 
 MEMO_MAX = 2000
 
@@ -38,6 +39,15 @@ class FilteredRepositories:
         self._key = key
         self._memo = SignedMemo[tuple[str, str]](MEMO_MAX)
         self._building = SingleFlight[Signed]()
+        self._blocked = BlockedMemo()
+        self._package_changes: Counter[tuple[str, str]] = Counter()
+        store.subscribe(self._changed)
+
+    def _changed(self, change: Change) -> None:
+        # A change without keys also increments `rules.changes`.
+        for record, key in change.keys or ():
+            if record in (Package, Release) and key[0] != PUBLIC:
+                self._package_changes[key[0], key[1]] += 1
 
     async def get(self, repository: str, path: str) -> SignedResource:
         """A registry file without blocked releases. Raises NotFound, RefusedByRule."""
@@ -57,6 +67,35 @@ class FilteredRepositories:
                 built = await self._building.run((repository, path, source), build)
             made = self._memo.put((repository, path), built)
         return made.resource
+
+    async def blocked(self, repository: str, name: str) -> Blocked:
+        """Return the releases that `packages/NAME` omits, with their reasons."""
+        rules = self.rules.for_repository(repository)
+        if repository == PUBLIC or not rules.rules:
+            return {}
+        evaluate = partial(self._evaluate, repository, name, rules)
+
+        async def build() -> Blocked:
+            if self._own.is_large(repository, name):
+                return await self._own.run_in_thread(evaluate)
+            return evaluate()
+
+        source = (self._package_changes[repository, name], self.rules.changes)
+        return await self._blocked.get((repository, name), source, self.rules.now(), build)
+
+    def is_blocked(self, repository: str, name: str, version: str) -> bool:
+        """Whether `packages/NAME` omits a release. The package's other releases are not read."""
+        rules = self.rules.for_repository(repository)
+        if repository == PUBLIC or not rules.rules:
+            return False
+        return version in self._evaluate(repository, name, rules, version)
+
+    def _evaluate(
+        self, repository: str, name: str, rules: RuleSet, only: str | None = None
+    ) -> Blocked:
+        with self._store.view() as view:
+            found = registry.package_with_licenses(view, repository, name, only)
+        return blocked_releases.evaluate(found, rules, self.rules.now()) if found else {}
 
     def require_unblocked(self, release: Release) -> None:
         """Raise RefusedByRule for a release of an organization that a rule blocks."""
@@ -98,16 +137,11 @@ class FilteredRepositories:
             found = registry.package_with_licenses(view, repository, row.name)
             if found is None:
                 continue
-            verdicts = {
-                release.version: rules.evaluate(
-                    row.name, release.version, replace(found, releases=(release,)), now
-                )
-                for release in found.releases
-            }
-            untils += [each.until for each in verdicts.values() if each.refused and each.until]
-            free = [version for version, verdict in verdicts.items() if not verdict.refused]
+            blocked = blocked_releases.evaluate(found, rules, now)
+            untils += [each.until for each in blocked.values() if each.until]
+            free = {release.version for release in found.releases} - blocked.keys()
             if free:
-                chunks.append(_entry(view, row, path, set(free)))
+                chunks.append(_entry(view, row, path, free))
         return wire.join(chunks, repository), min(untils, default=None)
 
 

@@ -5,20 +5,24 @@ A package never mixes releases from both sources. Tarballs are unchanged, so loc
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.rules import upstream_names
+from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.mirror import offline
 from hexhub.mirror.file_cache import CacheResult
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.mirror import Mirror
-from hexhub.repositories import SignedResource, signing
-from hexhub.repositories.hosted import HostedRegistry
+from hexhub.repositories import SignedResource, blocked_releases, signing
+from hexhub.repositories.blocked_releases import Blocked, BlockedMemo
+from hexhub.repositories.hosted import OFF_LOOP_RELEASES, HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC
@@ -45,6 +49,7 @@ class MergedRepository:
         self._key = key
         self._memo = SignedMemo[str](MEMO_MAX)
         self._signing = SingleFlight[Signed]()
+        self._blocked = BlockedMemo()
 
     async def package(self, name: str) -> MergedFile:
         """Return an upstream package, filtered and re-signed. Raises NotFound, RefusedByRule."""
@@ -88,6 +93,52 @@ class MergedRepository:
             payload = wire.encode_package(replace(package, releases=tuple(releases)))
         signed = Signed(source, left.until, signing.sign(payload, self._key.private))
         return self._memo.put(copy.row.path, signed)
+
+    async def blocked(self, package: wire.RegistryPackage) -> Blocked:
+        """Return the releases of an upstream entry that `package` omits, with their reasons."""
+        mirror = self._mirror
+        if not mirror.rules.rules and not mirror.upstream.settings.offline:
+            return {}
+        if mirror.rules.asks_for_licenses:
+            # On failure, clients get an error too. License rules block an undetermined license.
+            with suppress(HubError):
+                package = await mirror.licenses.require(package)
+        offered = await mirror.offline.installable(package.name)
+        source = (package, offered, mirror.active_rules.changes)
+        build = partial(self._evaluate, package, offered)
+        return await self._blocked.get(package.name, source, mirror.now(), build)
+
+    async def _evaluate(
+        self, package: wire.RegistryPackage, offered: frozenset[str] | None
+    ) -> Blocked:
+        mirror = self._mirror
+        facts = mirror.active_rules.with_advisories(PUBLIC, package)
+        evaluate = partial(blocked_releases.evaluate, package, mirror.rules, mirror.now(), facts)
+        large = len(package.releases) > OFF_LOOP_RELEASES
+        blocked = await mirror.verified.on_thread(evaluate) if large else evaluate()
+        if offered is None:
+            return blocked
+        cached = mirror.copies.tarballs(package.name)
+        for version in {each.version for each in package.releases} - offered:
+            if version in cached:
+                blocked.setdefault(version, blocked_releases.DEPENDENCY_NOT_CACHED)
+            elif version not in blocked or blocked[version].until:
+                # The end of a cooldown would not make this release installable.
+                blocked[version] = blocked_releases.NOT_CACHED
+        return blocked
+
+    async def cached_verdict(self, name: str, version: str) -> Verdict:
+        """Evaluate the rules for one release from cached files, without an upstream request."""
+        mirror = self._mirror
+        package = await mirror.releases.cached_entry(name)
+        if package is None and mirror.rules.needs_facts:
+            return ALLOWED  # a download would fetch the entry first, so the result is unknown
+        if package is not None:
+            if mirror.rules.needs_licenses(name, version):
+                package = await mirror.licenses.attach_cached(package)
+            alone = tuple(each for each in package.releases if each.version == version)
+            package = mirror.active_rules.with_advisories(PUBLIC, replace(package, releases=alone))
+        return mirror.rules.evaluate(name, version, package, mirror.now())
 
     async def list(self, path: str) -> MergedFile:
         """Return merged `names` or `versions`; only hosted packages if the mirror has no list."""

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from cachetools import LRUCache
 
-from hexhub.domain.rules.release_rules import RuleSet, Verdict
+from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import RefusedByRule
 from hexhub.formats import registry as wire
-from hexhub.repositories import SignedResource
+from hexhub.repositories import SignedResource, blocked_releases
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
@@ -67,25 +67,16 @@ def remove_blocked(
 
     Raises RefusedByRule when no release is left.
     """
-    known = facts or package
-    # Rules search a package's releases linearly, so each evaluation gets only its own.
-    alone = {each.version: (each,) for each in reversed(known.releases)}
-
-    def evaluate(version: str) -> Verdict:
-        entry = replace(known, releases=alone.get(version, ()))
-        return rules.evaluate(package.name, version, entry, now)
-
-    verdicts = [(release, evaluate(release.version)) for release in package.releases]
-    left = tuple(release for release, verdict in verdicts if not verdict.refused)
-    refused = [verdict for _, verdict in verdicts if verdict.refused]
+    blocked = blocked_releases.evaluate(package, rules, now, facts)
+    left = tuple(release for release in package.releases if release.version not in blocked)
+    refused = list(blocked.values())
     if refused and not left:
         rule = refused[-1].rule
         raise RefusedByRule(
             f"every release of {package.name} is blocked, the newest by the rule "
             f"'{rule.id if rule else '?'}': {refused[-1].why}"
         )
-    until = min((verdict.until for verdict in refused if verdict.until), default=None)
-    return Filtered(replace(package, releases=left), until)
+    return Filtered(replace(package, releases=left), blocked_releases.next_expiry(blocked))
 
 
 def sign(payload: bytes, key: RSAPrivateKey) -> SignedResource:

@@ -103,6 +103,30 @@ class Query:
         )
 
 
+def split_filters(text: str) -> tuple[str, dict[str, str]]:
+    """Separate a search string's `FILTERS` from the rest, which is returned as it was typed."""
+    rest, filters = [], {}
+    for token in TOKEN.finditer(text[:LENGTH_MAX]):
+        if token[1] in FILTERS:
+            filters[token[1]] = token[2] or token[3] or ""
+        else:
+            rest.append(token[0])
+    return " ".join(rest), filters
+
+
+def with_filters(text: str, changes: Mapping[str, str]) -> str:
+    """Return a search string with these filters replaced. An empty value removes its filter."""
+    rest, filters = split_filters(text)
+    terms = []
+    for key, given in {**filters, **changes}.items():
+        value = " ".join(given.replace('"', " ").split())  # the syntax cannot escape a quote
+        if value:
+            terms.append(f'{key}:"{value}"' if " " in value else f"{key}:{value}")
+    # After an unclosed quote, filters would become part of the quoted value.
+    ordered = [*terms, rest] if rest.count('"') % 2 else [rest, *terms]
+    return " ".join(ordered).strip()[:LENGTH_MAX]
+
+
 def _time(text: str) -> datetime | None:
     """A time in UTC or a date; anything else is ignored."""
     try:

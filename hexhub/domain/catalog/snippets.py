@@ -21,17 +21,20 @@ def configs(repository: str, name: str, app: str, version: str) -> dict[str, obj
 
 
 def dependency_snippets(
-    release: Release, *, local: bool, gleam_git: str | None = None
+    release: Release, *, local: bool, gleam_git: str | None = None, below: str | None = None
 ) -> list[tuple[str, str]]:
-    """The dependency line for each build tool; the package's own tools come first."""
+    """The dependency line for each build tool; the package's own tools come first.
+
+    Version ranges exclude `below` and everything above it.
+    """
     name, app, version = release.package, release.app, release.version
     lines = [
-        ("mix.exs", mix(release.repository, name, app, version)),
+        ("mix.exs", mix(release.repository, name, app, version, below)),
         ("rebar.config", rebar(name, app, version)),
     ]
     # Gleam accepts only hex.pm's signature, and the erlang.mk line cannot name an organization.
     if not local:
-        lines.append(("gleam.toml", gleam(name, version)))
+        lines.append(("gleam.toml", gleam(name, version, below)))
     elif gleam_git is not None:
         lines.append(("gleam.toml", gleam_git))
     if release.repository == PUBLIC:
@@ -43,15 +46,16 @@ def dependency_snippets(
     return sorted(lines, key=lambda line: line[0] != wanted)
 
 
-def mix(repository: str, name: str, app: str, version: str) -> str:
+def mix(repository: str, name: str, app: str, version: str, below: str | None = None) -> str:
     """Return a mix.exs dependency, for a client with one named repository per organization."""
     where = "" if repository == PUBLIC else f', repo: "{repository}"'
-    return _mix(name, app, version, where)
+    return _mix(name, app, version, where, below)
 
 
-def _mix(name: str, app: str, version: str, where: str) -> str:
+def _mix(name: str, app: str, version: str, where: str, below: str | None = None) -> str:
     other = f", hex: {_mix_atom(name)}" if app != name else ""
-    return f'{{{_mix_atom(app)}, "{mix_requirement(version)}"{other}{where}}}'
+    bound = f" and < {below.partition('+')[0]}" if below else ""
+    return f'{{{_mix_atom(app)}, "{mix_requirement(version)}{bound}"{other}{where}}}'
 
 
 def rebar(name: str, app: str, version: str) -> str:
@@ -66,12 +70,13 @@ def erlang_mk(name: str, version: str) -> str:
     return f"dep_{name} = hex {version}"
 
 
-def gleam(name: str, version: str) -> str:
+def gleam(name: str, version: str, below: str | None = None) -> str:
     """A dependency in gleam.toml: up to the next version that may be incompatible."""
     parsed = Version.parse(version)
     plain = version.partition("+")[0]
     above = f"{parsed.major + 1}.0.0" if parsed.major else f"0.{parsed.minor + 1}.0"
-    return f'{name} = ">= {plain} and < {above}"'
+    limit = below.partition("+")[0] if below else above
+    return f'{name} = ">= {plain} and < {limit}"'
 
 
 def _mix_atom(name: str) -> str:

@@ -22,7 +22,7 @@ def highlight_diff(
     return was, highlight.render_selected_lines(new, name, frozenset(after), HIGHLIGHT_S)
 
 
-def compute_hunks(old: str, new: str) -> list[dict[str, object]]:
+def compute_hunks(old: str, new: str, ignore_whitespace: bool = False) -> list[dict[str, object]]:
     """Return diff hunks, each with a `head` and `lines` of (sign, old number, new number, text).
 
     A missing line number is 0. Raises ValueError if the input has too many lines.
@@ -31,14 +31,18 @@ def compute_hunks(old: str, new: str) -> list[dict[str, object]]:
     before, after = (text.removesuffix("\n").split("\n") if text else [] for text in (old, new))
     if len(before) + len(after) > LINES_MAX:
         raise ValueError("too many lines")
-    matcher = difflib.SequenceMatcher(None, before, after, autojunk=True)
+    first_side, second_side = (
+        ["".join(line.split()) for line in side] if ignore_whitespace else side
+        for side in (before, after)
+    )
+    matcher = difflib.SequenceMatcher(None, first_side, second_side, autojunk=True)
     found: list[dict[str, object]] = []
     for group in matcher.get_grouped_opcodes(CONTEXT):
         lines: list[tuple[str, int, int, str]] = []
         for tag, i1, i2, j1, j2 in group:
             if tag == "equal":
                 pairs = zip(range(i1, i2), range(j1, j2), strict=True)
-                lines += [(" ", i + 1, j + 1, before[i]) for i, j in pairs]
+                lines += [(" ", i + 1, j + 1, after[j]) for i, j in pairs]
                 continue
             lines += [("-", i + 1, 0, before[i]) for i in range(i1, i2)]
             lines += [("+", 0, j + 1, after[j]) for j in range(j1, j2)]

@@ -7,12 +7,13 @@ from collections.abc import Mapping
 
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import advisories, owners, packages
-from hexhub.domain.rules.release_rules import Verdict
+from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import BadRequest, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Advisory, Release
 from hexhub.search import Query
 from hexhub.sites.shared import (
+    availability,
     changelogs,
     docs_markdown,
     file_diff,
@@ -61,9 +62,11 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
     with hub.store.view() as view:
         visible = visibility.repositories(view, call)
     found = await hub.search.packages.find(visible, Query.parse(text), "relevance", call.now.date())
+    blocked = await availability.blocked_latest(hub, found[:FOUND_MAX])
     lines = [
         f"- {_name(each.repository, each.name)} {each.stable or each.latest or ''}: "
         f"{' '.join((each.description or 'no description').split())}"
+        f"{_blocked_note(blocked.get(each.key))}"
         for each in found[:FOUND_MAX]
     ]
     note = ""
@@ -80,6 +83,13 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
     if not lines:
         lines = ["No package matches. Try fewer words, or a part of the name with * at either end."]
     return "\n".join(lines) + note
+
+
+def _blocked_note(entry: availability.BlockedEntry | None) -> str:
+    if entry is None:
+        return ""
+    advice = f"use {entry.installable}" if entry.installable else "no version can be installed"
+    return f" ({entry.version} is blocked; {advice})"
 
 
 def _description(document: Mapping[str, object]) -> str:
@@ -101,17 +111,14 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
     """A package with the versions that may be used here."""
     repository, name = split(given["package"])
     shown = await _find(call, repository, name)
-    judge = await rule_verdicts.package_evaluator(call.hub, repository, name)
+    available = await availability.of_package(call.hub, shown)
     wanted = [shown.release(given["version"])] if "version" in given else shown.releases
-    verdicts = {each.version: judge(each.version) for each in shown.releases}
-    allowed = [each for each in shown.releases if not verdicts[each.version].refused]
-    best = packages.latest([each for each in allowed if each.retirement is None]) or (
-        packages.latest(allowed) if allowed else None
-    )
+    supported = (each for each in available.installable if each.retirement is None)
+    best = packages.latest(supported) or available.latest
     lines = [f"# {_name(repository, name)}", ""]
     lines += [" ".join((shown.package.meta.description or "").split())]
     if best is not None:
-        (file, line), *others = await git_releases.install_snippets(call, best, local=shown.ours)
+        (file, line), *others = await git_releases.install_snippets(call, best, available)
         lines += ["", f"Use {best.version}: {line} in {file}"]
         lines += [f"In {file}: {line}" for file, line in others]
         if shown.ours and "gleam" in best.build_tools:
@@ -127,7 +134,8 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
         known = advisories.of_package(view, repository, name)
         people = [each.username for each in owners.all_of(view, shown.package)]
     for release in wanted[:VERSIONS_MAX]:
-        lines.append(f"- {release.version}{_state(release, verdicts[release.version], known)}")
+        verdict = available.blocked.get(release.version, ALLOWED)
+        lines.append(f"- {release.version}{_state(release, verdict, known)}")
     if len(wanted) > VERSIONS_MAX:
         lines.append(f"- and {len(wanted) - VERSIONS_MAX} older ones")
     if people:
@@ -151,11 +159,16 @@ async def explain(call: Call, given: Mapping[str, str]) -> str:
     repository, name = split(given["package"])
     shown = await _find(call, repository, name)
     release = shown.release(given["version"])
-    verdict = await rule_verdicts.evaluate_release(call.hub, repository, name, release.version)
+    blocked = (await availability.of_package(call.hub, shown)).blocked
+    verdict = blocked.get(release.version) or await rule_verdicts.evaluate_release(
+        call.hub, repository, name, release.version
+    )
     what = f"{_name(repository, name)} {release.version}"
     if not verdict.refused:
         return f"{what} may be used here: {verdict.why or 'no rule applies'}."
-    rule = f"the rule '{verdict.rule.id}'" if verdict.rule else "a rule"
+    if verdict.rule is None:
+        return f"{what} cannot be installed: {verdict.why}."
+    rule = f"the rule '{verdict.rule.id}'"
     until = f" It may be used from {verdict.until:%Y-%m-%d %H:%M} UTC on." if verdict.until else ""
     return f"{what} is refused by {rule}: {verdict.why}.{until}"
 

@@ -90,7 +90,14 @@ def _identity(entry: PackedFile) -> tuple[str, bool, bool]:
 
 
 async def compare(
-    call: Call, account: str, before: Pack, after: Pack, paths: Sequence[str], changelog: str | None
+    call: Call,
+    account: str,
+    before: Pack,
+    after: Pack,
+    paths: Sequence[str],
+    changelog: str | None,
+    *,
+    ignore_whitespace: bool = False,
 ) -> list[FileDiff]:
     """Diff files within the page's time and size limits.
 
@@ -104,7 +111,7 @@ async def compare(
             found.append(FileDiff(path, _kind(before, after, path), [], later=True))
             continue
         max_wait_s = max(0.0, until - clock())
-        each = await _diff_file(call, account, before, after, path, max_wait_s)
+        each = await _diff_file(call, account, before, after, path, max_wait_s, ignore_whitespace)
         large = path == changelog or each.added + each.removed > OPEN_LINES
         if large or lines + each.shown > LINES_MAX or length + each.length > LENGTH_MAX:
             each = replace(each, later=True)
@@ -118,9 +125,17 @@ async def compare(
     return found
 
 
-async def compare_one(call: Call, account: str, before: Pack, after: Pack, path: str) -> FileDiff:
+async def compare_one(
+    call: Call,
+    account: str,
+    before: Pack,
+    after: Pack,
+    path: str,
+    *,
+    ignore_whitespace: bool = False,
+) -> FileDiff:
     """Diff a single file, ignoring the page size limits."""
-    found = await _diff_file(call, account, before, after, path, TIME_S)
+    found = await _diff_file(call, account, before, after, path, TIME_S, ignore_whitespace)
     return await _highlight(call, account, before, after, found, HIGHLIGHT_TIMEOUT_S)
 
 
@@ -133,17 +148,21 @@ async def _highlight(
     if not every:
         return file
     name = PurePosixPath(file.path).name
+    removed = [line[1] for line in every if line[0] == "-"]
+    current = [line[2] for line in every if line[2]]
+    # The whitespace option selects other lines of the same files.
+    selection = str(hash((tuple(removed), tuple(current))))
     try:
         was, now = await call.hub.sandbox.rendering.render(
-            ("colours", name, old.digest if old else "", new.digest if new else ""),
+            ("colours", name, old.digest if old else "", new.digest if new else "", selection),
             "colours",
             account=account,
             max_wait_s=max_wait_s,
             old=_text(before, old),
             new=_text(after, new),
             name=name,
-            before=[line[1] for line in every if line[0] == "-"],
-            after=[line[2] for line in every if line[2]],
+            before=removed,
+            after=current,
         )
     except RenderLimitExceeded:
         return file
@@ -173,7 +192,13 @@ def _kind(before: Pack, after: Pack, path: str) -> str:
 
 
 async def _diff_file(
-    call: Call, account: str, before: Pack, after: Pack, path: str, max_wait_s: float
+    call: Call,
+    account: str,
+    before: Pack,
+    after: Pack,
+    path: str,
+    max_wait_s: float,
+    ignore_whitespace: bool,
 ) -> FileDiff:
     old, new = before.entries.get(path), after.entries.get(path)
     kind = _kind(before, after, path)
@@ -190,16 +215,23 @@ async def _diff_file(
         notes += _text_notes(first, second)
     if first.lines == second.lines:
         return FileDiff(path, kind, notes)
-    key = ("changes", old.digest if old else "", new.digest if new else "")
+    key = ("changes", *(each.digest if each else "" for each in (old, new)), str(ignore_whitespace))
     shown = {"old": for_source(first.lines), "new": for_source(second.lines)}
     try:
         hunks = await call.hub.sandbox.rendering.render(
-            key, "changes", account=account, max_wait_s=max_wait_s, **shown
+            key,
+            "changes",
+            account=account,
+            max_wait_s=max_wait_s,
+            ignore_whitespace=ignore_whitespace,
+            **shown,
         )
     except RenderPending:
         return FileDiff(path, kind, notes, later=True)
     except RenderLimitExceeded:
         return FileDiff(path, kind, [*notes, "Too many changes to display."])
+    if ignore_whitespace and not hunks:
+        notes.append("Only whitespace changed.")
     return FileDiff(path, kind, notes, hunks)
 
 

@@ -11,6 +11,7 @@ from hexhub.domain.catalog.snippets import dependency_snippets
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Package, Release
+from hexhub.sites.shared.availability import Availability
 from hexhub.snippets import config_files
 
 
@@ -45,8 +46,13 @@ async def gleam_dependencies(call: Call, release: Release) -> str:
     return config_files.gleam_dependencies(call.hub.url, release, selected)
 
 
-async def install_snippets(call: Call, release: Release, *, local: bool) -> list[tuple[str, str]]:
-    """Return a release's dependency declaration for each build tool."""
+async def install_snippets(
+    call: Call, release: Release, available: Availability
+) -> list[tuple[str, str]]:
+    """Return a release's dependency declaration for each build tool; none if it is blocked."""
+    if release.version in available.blocked:
+        return []
+    local, below = not available.mirrored, available.upper_bound(release)
     uses_git = local and "gleam" in release.build_tools
     entries = await gleam_dependencies(call, release) if uses_git else None
-    return dependency_snippets(release, local=local, gleam_git=entries)
+    return dependency_snippets(release, local=local, gleam_git=entries, below=below)

@@ -22,9 +22,15 @@ async def find(call: Call, name: str) -> tuple[Package, list[Release], wire.Regi
     mirror = call.hub.mirror
     if mirror is None or resource_path.parse(f"packages/{name}") is None:
         raise NotFound
-    if not await mirror.names.may_have_package(name):
-        raise NotFound
-    _, package = await mirror.package(name)
+    exists = await mirror.names.may_have_package(name)  # raises NotFound for a withheld name
+    try:
+        if not exists:
+            raise NotFound
+        _, package = await mirror.package(name)
+    except NotFound:
+        if mirror.releases.removed_versions(name, None):
+            raise NotFound(f"The upstream removed {name}. It cannot be installed.") from None
+        raise
     package = replace(package, releases=mirror.releases.without_removed(package))
     document = await _document(call, mirror, name)
     documented = _documented(document)

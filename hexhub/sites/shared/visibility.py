@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Set
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -45,11 +46,15 @@ def package(view: View, call: Call, repository: str, name: str) -> Package:
 
 @dataclass(frozen=True, slots=True)
 class VisiblePackage:
-    """A package and its releases. `signed` is its upstream registry entry."""
+    """A package and its releases. `signed` is its upstream registry entry.
+
+    `removed` has the versions that the upstream removed, which are not listed.
+    """
 
     package: Package
     listed: ReleaseList
     signed: wire.RegistryPackage | None = None
+    removed: Set[str] = frozenset()
 
     @property
     def releases(self) -> list[Release]:
@@ -64,6 +69,9 @@ class VisiblePackage:
     def release(self, version: str | None) -> Release:
         """Return the given version's release, or the latest for None. Raises NotFound."""
         found = self.listed.find(version)
+        if found is None and (version in self.removed if version else self.removed):
+            subject = f"{self.package.name} {version}" if version else self.package.name
+            raise NotFound(f"The upstream removed {subject}. It cannot be installed.")
         if found is None:
             raise NotFound(f"{self.package.name} has no version {(version or '')[:60]}.")
         return found
@@ -80,7 +88,9 @@ async def find(call: Call, repository: str, name: str) -> VisiblePackage:
         if repository != PUBLIC or closed:
             raise
     found, releases, signed = await upstream_packages.find(call, name)
-    return VisiblePackage(found, ReleaseList(releases), signed)
+    assert call.hub.mirror is not None
+    removed = call.hub.mirror.releases.removed_versions(name, signed)
+    return VisiblePackage(found, ReleaseList(releases), signed, removed)
 
 
 async def contents(

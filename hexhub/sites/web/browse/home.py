@@ -11,7 +11,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Membership
 from hexhub.search import PublishedRelease, Query
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import availability, visibility
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.guides import setup
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
@@ -45,8 +45,12 @@ async def show(call: Call) -> StreamResponse:
         # This scans the users, so check only when the page would display the result.
         needs_administrator = not packages and not users.has_administrator(view)
     organization = setup.default_organization(call)
+    published = [(first.repository, first.package, first.version) for first, *_ in recent[:RECENT]]
+    cached = [(each.name, each.version) for each in fetched[:FETCHED]]
     return pages.page(
         "browse/home.html",
+        blocked=await availability.blocked_in_list(hub, published),
+        blocked_upstream=await availability.blocked_in_cache(hub, cached),
         mark=_mark(recent),
         url=hub.url,
         fingerprint=hub.keys.fingerprint,

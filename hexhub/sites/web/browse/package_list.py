@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import chain
 from urllib.parse import urlencode
@@ -14,8 +15,8 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query, spelling
-from hexhub.search.query import FILTERS
-from hexhub.sites.shared import visibility
+from hexhub.search.query import FILTERS, split_filters, with_filters
+from hexhub.sites.shared import availability, visibility
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
 
@@ -41,6 +42,7 @@ OPERATORS = (
     ("description:json", "by description only"),
     ("updated_after:2026-01-01", "by last change"),
 )
+BUILD_TOOLS = ("mix", "rebar3", "gleam", "make")
 TYPED_PACKAGES, TYPED_UPSTREAM, TYPED_DOCS = 6, 2, 6
 
 
@@ -49,6 +51,8 @@ async def index(call: Call) -> StreamResponse:
     """List the packages that match a search."""
     hub, text = call.hub, str(call.query.get("search", "")).strip()
     chosen = str(call.query.get("sort", ""))
+    if submitted := {name: str(call.query[name]) for name in FILTERS if name in call.query}:
+        return _apply_filters(text, submitted, chosen)
     known = {name for name, _ in SORTS} - (set() if text else {"relevance"})
     sort = chosen if chosen in known else "relevance" if text else "recent_downloads"
     with hub.store.view() as view:
@@ -74,8 +78,20 @@ async def index(call: Call) -> StreamResponse:
         else await _spelling_suggestions(call, repositories, query)
     )
     shown = [*(each.name for each in cached), *([exact] if exact else [])]
+    versions = [(each.name, each.version) for each in cached]
+    if exact and exact_version:
+        versions.append((exact, exact_version))
+    part = found[(page - 1) * PER_PAGE : page * PER_PAGE]
+    words, active = split_filters(text)
     return pages.page(
         "browse/packages.html",
+        blocked=await availability.blocked_latest(hub, part),
+        blocked_upstream=await availability.blocked_in_cache(hub, versions),
+        words=words,
+        active=active,
+        repositories=repositories,
+        build_tools=BUILD_TOOLS,
+        chosen_sort=chosen if chosen in known else "",
         described=await cached_descriptions.load(hub, shown),
         ignored=query.ignored,
         filters=FILTERS,
@@ -85,7 +101,7 @@ async def index(call: Call) -> StreamResponse:
         cached=cached,
         others=others,
         text=text,
-        found=found[(page - 1) * PER_PAGE : page * PER_PAGE],
+        found=part,
         total=len(found),
         page_number=page,
         pages=count,
@@ -96,6 +112,13 @@ async def index(call: Call) -> StreamResponse:
         link="/packages?" + urlencode({"search": text, "sort": sort}),
         public=PUBLIC,
     )
+
+
+def _apply_filters(text: str, submitted: dict[str, str], sort: str) -> Response:
+    """Redirect the filter form to the equivalent search string, which users can edit and share."""
+    values = {"search": with_filters(text, submitted), "sort": sort if sort in dict(SORTS) else ""}
+    query = urlencode({name: value for name, value in values.items() if value})
+    return pages.redirect(f"/packages?{query}" if query else "/packages", status=302)
 
 
 def _name(text: str) -> str:
@@ -118,9 +141,8 @@ async def _spelling_suggestions(
     theirs = await cached_packages.names(hub) if PUBLIC in repositories else ()
     close = spelling.suggest_names(query.text, chain((each.name for each in own), theirs))
     listed = {each.name: each for each in reversed(own) if each.name in close} if close else {}
-    return [
-        _package_hit(listed[name]) if name in listed else _upstream_hit(hub, name) for name in close
-    ]
+    hits = dict(zip(listed, await _package_hits(hub, list(listed.values())), strict=True))
+    return [hits.get(name) or _upstream_hit(hub, name) for name in close]
 
 
 @routes.get("/search.json", allow=pages.READER)
@@ -133,7 +155,7 @@ async def suggest(call: Call) -> StreamResponse:
     query = Query.parse(text)
     found = await call.hub.search.packages.find(repositories, query, "relevance", today)
     docs = await call.hub.search.docs.find(text, repositories, limit=TYPED_DOCS)
-    hits = [_package_hit(each) for each in found[:TYPED_PACKAGES]]
+    hits = await _package_hits(call.hub, found[:TYPED_PACKAGES])
     if PUBLIC in repositories:
         cached, others = await cached_packages.search(call.hub, query)
         room = max(TYPED_UPSTREAM, TYPED_PACKAGES - len(hits))
@@ -163,10 +185,15 @@ async def suggest(call: Call) -> StreamResponse:
     )
 
 
-def _package_hit(each: PackageSummary) -> dict[str, str]:
+async def _package_hits(hub: Hub, found: Sequence[PackageSummary]) -> list[dict[str, str]]:
+    blocked = await availability.blocked_latest(hub, found)
+    return [_package_hit(each, blocked.get(each.key)) for each in found]
+
+
+def _package_hit(each: PackageSummary, blocked: availability.BlockedEntry | None) -> dict[str, str]:
     name = each.name if each.repository == PUBLIC else f"{each.repository}/{each.name}"
     return {
-        "kind": each.stable or each.latest or "",
+        "kind": (blocked.installable or "blocked") if blocked else each.stable or each.latest or "",
         "title": name,
         "text": each.description,
         "url": visibility.package_path(each.repository, each.name),

@@ -14,7 +14,7 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Owner, User
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import availability, visibility
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.paging import paginate
 
@@ -43,8 +43,10 @@ async def show(call: Call) -> StreamResponse:
     part, pager = paginate(call, seen)
     with call.hub.store.view() as view:
         shown = [(owner, _summary(view, call, owner)) for owner in part]
+    versions = [(owner.repository, owner.package, version) for owner, (_, version) in shown]
     return pages.page(
         "browse/profile.html",
+        blocked=await availability.blocked_in_list(call.hub, versions),
         person=user,
         owned=shown,
         pager_of=pager,

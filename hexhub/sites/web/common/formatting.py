@@ -54,6 +54,14 @@ def date(then: datetime) -> Markup:
     )
 
 
+def date_and_time(then: datetime) -> Markup:
+    """Render a `<time>` element with a date and time, such as `3 May 2026, 14:30 UTC`."""
+    exact = then.astimezone(UTC)
+    return Markup('<time datetime="{}">{}</time>').format(
+        exact.strftime("%Y-%m-%dT%H:%M:%SZ"), exact.strftime("%-d %B %Y, %H:%M UTC")
+    )
+
+
 def pluralize(number: int, noun: str, plural: str | None = None) -> str:
     """Format a count with its noun, such as `1 release` or `12,000 releases`."""
     return f"{number:,} {noun if number == 1 else plural or noun + 's'}"
@@ -147,6 +155,7 @@ FILTERS = {
     "ago": ago,
     "when": when,
     "date": date,
+    "date_and_time": date_and_time,
     "moment": moment,
     "counted": pluralize,
     "size": size,

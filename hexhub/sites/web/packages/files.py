@@ -103,6 +103,7 @@ async def file(
         package_base=visibility.package_path(repository, name),
         folders=[("/".join(parts[:at]), parts[at - 1]) for at in range(1, len(parts))],
         path=path,
+        tree=await asyncio.to_thread(file_tree.sidebar, pack, path),
         lines=lines,
         follows=follows,
         picture=suffix in IMAGE_TYPES and suffix != "svg",

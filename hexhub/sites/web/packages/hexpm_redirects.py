@@ -13,6 +13,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.sites.shared import visibility
+from hexhub.sites.shared.url_quoting import quote_segment
 from hexhub.sites.web.common import pages
 
 routes = Routes(pages.web)
@@ -44,11 +45,18 @@ class Diff:
         return visibility.diff_path(self.repository, self.name, self.old, self.new)
 
 
-def tab_path(name: str, word: str) -> str | None:
-    """Translate a hex.pm package subpage to the path of its tab. Returns None if unknown."""
+def redirect_to_tab(call: Call, word: str) -> StreamResponse:
+    """Redirect a subpage of a package or release, such as `…/versions`, to its tab.
+
+    Nothing is looked up, so the redirect does not reveal whether the package exists. Raises
+    NotFound for an unknown subpage.
+    """
     if word not in TABS:
-        return None
-    return visibility.package_path(PUBLIC, name) + TABS[word]
+        raise NotFound
+    parent = [call.path["name"], *call.path["rest"].split("/")[:-1]]
+    number = pages.page_number(call)
+    query = TABS[word] + (f"&page={number}" if number > 1 else "")
+    return pages.redirect(f"/packages/{'/'.join(map(quote_segment, parent))}{query}", status=302)
 
 
 def read_diffs(query: str) -> list[Diff]:

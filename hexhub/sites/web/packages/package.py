@@ -12,7 +12,7 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.shared import attestations, git_releases, visibility
+from hexhub.sites.shared import attestations, availability, git_releases, visibility
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.packages import files, hexpm_redirects, package_advisories, package_dependents
 from hexhub.sites.web.packages.package_tabs import TABS
@@ -28,7 +28,7 @@ VERSIONS_IN_MENU = 40
 
 @contested.get("/packages/{name}", allow=pages.READER)
 async def show(call: Call) -> StreamResponse:
-    """Show the latest stable release of a public package."""
+    """Show the latest installable release of a public package."""
     return await _show(call, PUBLIC, call.path["name"], None)
 
 
@@ -42,6 +42,8 @@ async def dispatch_subpath(call: Call) -> StreamResponse:
         return await _private(call, first, rest[0])
     if visibility.is_version(rest[1]):
         return await _release(call, first, rest[0], rest[1:])
+    if len(rest) == 2:
+        return hexpm_redirects.redirect_to_tab(call, rest[1])
     raise NotFound
 
 
@@ -50,10 +52,9 @@ async def _private(call: Call, organization: str, name: str) -> StreamResponse:
     try:
         return await _show(call, organization, name, None)
     except NotFound:
-        address = hexpm_redirects.tab_path(organization, name)
-        if address is None:
+        if name not in hexpm_redirects.TABS:
             raise
-        return pages.redirect(address, status=302)
+        return hexpm_redirects.redirect_to_tab(call, name)
 
 
 async def _release(call: Call, repository: str, name: str, rest: list[str]) -> StreamResponse:
@@ -73,6 +74,8 @@ async def _release(call: Call, repository: str, name: str, rest: list[str]) -> S
             return await files.raw(call, repository, name, version, "/".join(path))
         case [version, "picture", number]:
             return await files.proxy_readme_image(call, repository, name, version, number)
+        case [_, word]:
+            return hexpm_redirects.redirect_to_tab(call, word)
     raise NotFound
 
 
@@ -100,11 +103,12 @@ async def render_page(
     `more` overrides values in the template context.
     """
     found = await visibility.find(call, repository, name)
-    release = found.release(version)
+    available = await availability.of_package(call.hub, found)
+    release = (available.latest if version is None else None) or found.release(version)
     tab = tab if tab in TABS else "readme"
     with call.hub.store.view() as view:
-        values = _shared_context(view, call, found, release)
-    values["install"] = await git_releases.install_snippets(call, release, local=found.ours)
+        values = _shared_context(view, call, found, release, available)
+    values["install"] = await git_releases.install_snippets(call, release, available)
     values["dependants"] = await package_dependents.count(call, repository, name)
     values["pending"] = await pending_approvals.visible(call, repository, name)
     values |= {"tab": tab, "by_version": version is not None, "folder": folder}
@@ -114,12 +118,16 @@ async def render_page(
 
 
 def _shared_context(
-    view: View, call: Call, found: visibility.VisiblePackage, release: Release
+    view: View,
+    call: Call,
+    found: visibility.VisiblePackage,
+    release: Release,
+    available: availability.Availability,
 ) -> dict[str, Any]:
     """Return the template context shared by all tabs."""
     package, releases = found.package, found.releases
     repository, name = package.repository, package.name
-    newer = found.listed.latest
+    newer = available.latest
     known = package_advisories.of_package(view, repository, name, releases, found.signed)
     return {
         "package": package,
@@ -127,6 +135,9 @@ def _shared_context(
         "releases": releases,
         "menu": releases[:VERSIONS_IN_MENU],
         "newer": newer if newer is not None and newer.version != release.version else None,
+        "available": available,
+        "blocked": available.blocked,
+        "upper_bound": available.upper_bound(release),
         "advisories": known,
         "affecting": [each for each in known if release.version in each.versions],
         "advised": frozenset[str]().union(*(each.versions for each in known)),

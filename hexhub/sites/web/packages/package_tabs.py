@@ -15,12 +15,20 @@ from hexhub.domain.publishing.releases import REASONS
 from hexhub.domain.rules import upstream_names
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import NotFound
+from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, AuditRecord, Owner, Package, Release, Requirement, User
 from hexhub.sites.shared import changelogs, readmes, visibility
+from hexhub.sites.shared.availability import Availability
 from hexhub.sites.web.common import chart, history, paging, retention_form, trusted_publishing_form
 from hexhub.sites.web.orgs.organization_publishing import APPROVALS
-from hexhub.sites.web.packages import cached_packages, files, package_activity, package_dependents
+from hexhub.sites.web.packages import (
+    cached_packages,
+    diff,
+    files,
+    package_activity,
+    package_dependents,
+)
 
 if TYPE_CHECKING:
     from cluster import View
@@ -31,16 +39,26 @@ Values: TypeAlias = dict[str, Any]
 async def _readme(
     call: Call, found: visibility.VisiblePackage, release: Release, values: Values
 ) -> Values:
-    readme = await readmes.render(call, found, release)
+    has_files = values["available"].has_files(release.version)
+    readme = await readmes.render(call, found, release) if has_files else None
     facts = _sidebar_context(call, found, release, of_version=values["by_version"])
-    return {"readme": readme.html if readme else None, **facts}
+    before = _diff_base(values["available"], release)
+    return {"readme": readme.html if readme else None, "before": before, **facts}
 
 
 async def _changelog(
-    call: Call, found: visibility.VisiblePackage, release: Release, _: Values
+    call: Call, found: visibility.VisiblePackage, release: Release, values: Values
 ) -> Values:
-    changelog = await changelogs.render(call, found, release)
-    return {"changelog": changelog, "before": found.listed.before(release)}
+    has_files = values["available"].has_files(release.version)
+    changelog = await changelogs.render(call, found, release) if has_files else None
+    return {"changelog": changelog, "before": _diff_base(values["available"], release)}
+
+
+def _diff_base(available: Availability, release: Release) -> Release | None:
+    """Return the previous release, if the files of both releases can be compared."""
+    before = available.listed.before(release)
+    comparable = before and all(available.has_files(each.version) for each in (before, release))
+    return before if comparable else None
 
 
 def _sidebar_context(
@@ -56,7 +74,6 @@ def _sidebar_context(
             counted = call.hub.search.packages.downloads.get(view, *key, today)
         owned_by = _owners(view, package)
     return {
-        "before": found.listed.before(release),
         "owners": owned_by,
         "provenance": provenance.summarize(made) if made else None,
         "sources_url": provenance.repository_url(made) if made else None,
@@ -83,8 +100,16 @@ async def _versions(
         sums = {
             each.version: downloads.including_today(view, each, call.now.date()) for each in listed
         }
-    unproven = found.listed.without_ci
-    return {"listed": listed, "pager_of": pager_of, "sums": sums, "unproven": unproven}
+    available = values["available"]
+    return {
+        "listed": listed,
+        "pager_of": pager_of,
+        "sums": sums,
+        "unproven": found.listed.without_ci,
+        "previous": {each.version: _diff_base(available, each) for each in listed},
+        "comparable": diff.selectable_versions(available),
+        "removed": sorted(found.removed, key=sort_key, reverse=True),
+    }
 
 
 async def _dependencies(
@@ -116,6 +141,8 @@ async def _dependants(
 async def _files(
     call: Call, found: visibility.VisiblePackage, release: Release, values: Values
 ) -> Values:
+    if not values["available"].has_files(release.version):
+        return {}
     return await files.tree_context(call, found, release, values["folder"])
 
 

@@ -1,4 +1,4 @@
-// Progressive enhancement for package pages: checksum copying, file search and lazy diffs.
+// Progressive enhancement for package pages: checksum copying, file search, the sidebar and lazy diffs.
 "use strict";
 
 for (const sum of document.querySelectorAll(".sum")) {
@@ -39,18 +39,22 @@ document.addEventListener("keydown", (event) => {
 const finder = document.querySelector(".finder");
 if (finder) {
   const input = finder.querySelector("input");
+  const results = finder.dataset.results;
+  // Without a search, the server would return the Files tab's tree instead of the sidebar's.
+  const initial = input.defaultValue ? null : document.querySelector(results);
   let waiting = 0;
   let asked = null;
   const find = async () => {
     if (asked) asked.abort();
     asked = new AbortController();
+    if (initial && !input.value.trim()) return document.querySelector(results).replaceWith(initial);
     const address = new URL(finder.action);
     if (input.value.trim()) address.searchParams.set("find", input.value);
     try {
       const answer = await fetch(address, { headers: { Accept: "text/html" }, signal: asked.signal });
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-      const found = page.querySelector("#files");
-      if (found) document.querySelector("#files").replaceWith(found);
+      const found = page.querySelector(results);
+      if (found) document.querySelector(results).replaceWith(found);
     } catch {
       // A newer search aborted this request, or the hub is unavailable.
     }
@@ -59,6 +63,13 @@ if (finder) {
     clearTimeout(waiting);
     waiting = setTimeout(find, 150);
   });
+}
+
+// Scroll the sidebar to the current file, without moving the page.
+const sidebar = document.querySelector(".sidebar");
+const current = sidebar?.querySelector("[aria-current]");
+if (current && current.offsetTop > sidebar.clientHeight * 0.75) {
+  sidebar.scrollTop = current.offsetTop - sidebar.clientHeight / 2;
 }
 
 // Load large diffs when they are expanded.

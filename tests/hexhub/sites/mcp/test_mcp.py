@@ -119,7 +119,7 @@ async def test_versions_are_those_that_the_hub_serves(
         why = await ask(client, "explain", package="acme/core", version="2.1.0")
         assert why.startswith("acme/core 2.1.0 is refused by the rule 'deny core > 2.0.0'")
         listed = await ask(client, "search_packages", query="retries")
-        assert "- acme/core 2.1.0: Retries" in listed
+        assert "- acme/core 2.1.0: Retries (2.1.0 is blocked; use 2.0.0)" in listed
         changed = await ask(
             client, "changes", **{"package": "acme/core", "from": "2.0.0", "to": "2.1.0"}
         )

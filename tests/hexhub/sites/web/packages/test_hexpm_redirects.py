@@ -23,6 +23,8 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
     ("known", "here"),
     [
         ("/packages/acorn/versions", "/packages/acorn?show=versions"),
+        ("/packages/acorn/versions?page=2", "/packages/acorn?show=versions&page=2"),
+        ("/packages/acorn/1.0.0/dependencies", "/packages/acorn/1.0.0?show=dependencies"),
         ("/packages/acorn/dependents", "/packages/acorn?show=dependants"),
         ("/packages/acorn/advisories", "/packages/acorn?show=advisories"),
         ("/preview/acorn", "/packages/acorn/1.1.0/files"),
@@ -35,6 +37,13 @@ async def test_an_address_of_hexpm_leads_here(hub: TestHub, known: str, here: st
     answer = await hub.nobody.get(known, Accept="text/html")
     assert (answer.status, answer.headers["Location"]) == (302, here)
     assert (await hub.nobody.get(here, Accept="text/html")).status == 200
+
+
+async def test_subpages_redirect_without_revealing_a_private_package(hub: TestHub) -> None:
+    for package_path in ("/packages/forest/cone", "/packages/a%0Ab", "/packages/forest/cone/1.0.0"):
+        answer = await hub.nobody.get(f"{package_path}/versions", Accept="text/html")
+        assert (answer.status, answer.headers["Location"]) == (302, f"{package_path}?show=versions")
+    assert (await hub.nobody.get("/packages/forest/cone/other", Accept="text/html")).status == 404
 
 
 async def test_the_dashboard_of_a_phoenix_application_is_the_administrators(hub: TestHub) -> None:
