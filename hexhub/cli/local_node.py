@@ -279,6 +279,22 @@ def select_node(shell: Shell, *, connects: bool = True) -> LocalNode:
     return replace(service, rivals=[usual] if has_data else [])
 
 
+def any_node_exists(shell: Shell) -> bool:
+    """Whether this shell names a node, or this machine has one, running or stopped.
+
+    A node with its own DATA_DIR leaves its registration in `home`. In doubt, a node exists.
+    """
+    try:
+        given = shell.load(check=False)
+        if given.files or any(given.sources[name] != DEFAULT for name in ("data_dir", "node_name")):
+            return True
+        if os.path.lexists(given.home) and any(given.home.iterdir()):
+            return True
+    except (CannotStart, OSError):
+        return True
+    return systemd.is_configured() or os.path.exists(service_paths.DATA)
+
+
 def _find_service(shell: Shell) -> LocalNode | None:
     if not (systemd.is_configured() or os.path.exists(service_paths.DATA)):
         return None

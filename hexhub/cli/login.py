@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any
 
 import click
@@ -26,7 +26,8 @@ def login(options: Options, url: str | None, read_only: bool, as_json: bool) -> 
     """Log in to a hub as an administrator.
 
     Prints a link to approve in a browser on any device, then stores the credentials. URL defaults
-    to --hub. Other commands use the login only when --hub or HEXHUB_HUB selects the hub.
+    to --hub. On a machine without a node, other commands then use this hub. With a local node or
+    several logins, select the hub with --hub or HEXHUB_HUB.
     """
     client = _create_client(options, url)
     with closing(client.connection) as connection:
@@ -50,7 +51,10 @@ def login(options: Options, url: str | None, read_only: bool, as_json: bool) -> 
             _revoke_unused(client, previous)
     text = f"Logged in to {client.url} as {identity['username']} ({identity['permission']})"
     show(identity | {"hub": client.url}, as_json, text)
-    _note(f"To use this hub, pass --hub {client.url} or set HEXHUB_HUB.")
+    if _is_default(client.url):
+        _note("This machine has no node, so commands now use this hub.")
+    else:
+        _note(f"To use this hub, pass --hub {client.url} or set HEXHUB_HUB.")
     _warn_about_key()
 
 
@@ -112,6 +116,14 @@ def whoami(options: Options, as_json: bool) -> None:
     }
     lines = [f"{name:<11} {for_terminal(text)}" for name, text in rows.items() if text]
     show(value | {"hub": hub}, as_json, "\n".join(lines))
+
+
+def _is_default(url: str) -> bool:
+    """Whether a command without options would use this hub because of its login."""
+    options = Options(None, None)
+    with suppress(Failed):  # another login's file is unreadable
+        options.select_login()
+    return options.login_hub == url
 
 
 def _create_client(options: Options, url: str | None) -> HubClient:

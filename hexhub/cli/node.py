@@ -16,7 +16,8 @@ from urllib.parse import quote
 import click
 
 from hexhub.cli.failures import Failed as Failed
-from hexhub.cli.local_node import LocalNode, Shell, select_node
+from hexhub.cli.local_node import LocalNode, Shell, any_node_exists, select_node
+from hexhub.cli.remote import credentials
 from hexhub.cli.remote.urls import normalize_url
 from hexhub.cli.transfers import Upload
 from hexhub.cli.transport import TIMEOUT_S, Request, Response, SocketTransport, Transport
@@ -44,10 +45,29 @@ class Options:
     """The cluster member that handles the requests to a hub."""
     connects: bool = True
     """Whether the command needs a running node."""
+    login_hub: str = ""
+    """The hub that a stored login selects on a machine without a node."""
+
+    def select_login(self) -> None:
+        """Select the hub of the only stored login, unless another target may be intended."""
+        # HEXHUB_API_KEY may belong to another hub, and must not be sent to this one.
+        if self.hub is not None or "HEXHUB_HUB" in os.environ or os.environ.get("HEXHUB_API_KEY"):
+            return
+        if self.data_dir or self.config_file:
+            return
+        if not os.path.isdir(credentials.credentials_directory()):
+            return
+        if any_node_exists(Shell(self.flags, None)):
+            return
+        urls = credentials.stored_urls()
+        if len(urls) == 1:
+            self.login_hub = urls[0]
+        elif urls:
+            click.echo(f"hexhub: select a login with --hub: {', '.join(urls)}", err=True)
 
     @property
     def is_remote(self) -> bool:
-        """Whether `--hub` or HEXHUB_HUB selects a hub instead of the local node."""
+        """Whether `--hub`, HEXHUB_HUB or a login selects a hub instead of the local node."""
         return bool(self._selected_hub)
 
     @property
@@ -59,7 +79,9 @@ class Options:
 
     @property
     def _selected_hub(self) -> str:
-        return os.environ.get("HEXHUB_HUB", "").strip() if self.hub is None else self.hub
+        return (
+            os.environ.get("HEXHUB_HUB", self.login_hub).strip() if self.hub is None else self.hub
+        )
 
     @cached_property
     def hub_client(self) -> HubClient:
@@ -67,6 +89,8 @@ class Options:
         # Deferred for startup time: local commands need no HTTP library.
         from hexhub.cli.remote.hub_client import HubClient, environment_key
 
+        if self.login_hub:
+            click.echo(for_terminal(f"hexhub: target: {self.hub_url}"), err=True)
         return HubClient(
             self.hub_url,
             api_key=environment_key(),

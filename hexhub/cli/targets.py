@@ -58,6 +58,9 @@ STANDALONE = frozenset(
 URL_ONLY = frozenset({"check", "login", "logout", "mcp", "publish", "verify"})
 """Commands that always connect to a hub's URL."""
 
+THIS_MACHINE = frozenset({"doctor", "health"})
+"""Commands that also run before a node's first start, so a login never selects a hub for them."""
+
 
 def uses_operator_routes(path: str) -> bool:
     """Whether `--hub` decides between a hub and the local node for a command such as `user list`."""
@@ -84,6 +87,8 @@ class _CheckedCallback:
         options = click.get_current_context().find_object(Options)
         if options is not None:
             options.connects = self.path not in WITHOUT_SOCKET
+            if uses_operator_routes(self.path) and self.path not in THIS_MACHINE:
+                options.select_login()
             if options.is_remote:
                 self._check(options)
         return self.callback(**parameters)
