@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 
 import click
@@ -20,7 +21,17 @@ By default, commands connect to a node's control socket and need no API key. Run
 node's host or in its container, as the user that owns its data directory. With `--hub`, they \
 [administer a hub from any machine](operations/remote-administration.md).
 
-Every command accepts `--help`. Commands marked `[--json]` can print JSON; use it in scripts."""
+Every command accepts `--help`. Commands marked `[--json]` can print JSON; use it in scripts. \
+Commands marked "local only" need the node's settings or data directory, and refuse `--hub`."""
+
+Row = tuple[str, str]
+"""An option's flags and its description."""
+
+REQUIRED = " Required."
+COMMON_OPTIONS = [
+    ("`--yes`", "Do not ask for confirmation."),
+    ("`--dry-run`", "Only show what would be deleted."),
+]
 
 
 def render_reference(root: click.Group) -> str:
@@ -35,6 +46,8 @@ def render_reference(root: click.Group) -> str:
         "## Global options",
         "Except for `--version`, these options work before or after the subcommand.",
         _table(("Option", "Description"), _option_rows(root)),
+        "Commands that delete data also list these options in their usage:",
+        _list(COMMON_OPTIONS),
         "## Aliases",
         "An alias works wherever its command exists.",
         _table(("Alias", "Command"), [(f"`{a}`", f"`{name}`") for a, name in ALIASES.items()]),
@@ -44,34 +57,50 @@ def render_reference(root: click.Group) -> str:
     for heading, names in SECTIONS.items():
         blocks.append(f"## {heading}")
         for name in names:
-            blocks += _command_blocks(root.commands[name], name)
+            blocks += _command_blocks(root.commands[name], name, set(COMMON_OPTIONS))
     return "\n\n".join(blocks) + "\n"
 
 
-def _command_blocks(command: click.Command, path: str) -> Iterator[str]:
+def _command_blocks(command: click.Command, path: str, described: set[Row]) -> Iterator[str]:
+    """Render a command and its subcommands. The options in `described` appear only in the usage."""
     yield f"{'####' if ' ' in path else '###'} {path}"
     if not isinstance(command, click.Group) or command.invoke_without_command:
-        yield f"`{' '.join(['hexhub', path, *_usage(command)])}`"
+        usage = " ".join(["hexhub", path, *_usage(command, described)])
+        yield f"`{usage}`" + (" (local only)" if path in LOCAL_ONLY else "")
     yield from help_paragraphs(command)
-    if path in LOCAL_ONLY:
-        yield f"Not available with `--hub`: the command {LOCAL_ONLY[path]}."
-    if rows := _option_rows(command):
-        yield _table(("Option", "Description"), rows)
+    if rows := [row for row in _option_rows(command) if row not in described]:
+        yield _list(rows)
+    subcommands = _subcommands(command)
+    counts = Counter(row for each in subcommands.values() for row in _option_rows(each))
+    shared = [row for row, count in counts.items() if count > 1 and row not in described]
+    # An option that has several descriptions in a group stays with each command.
+    descriptions = Counter(flags for flags, _ in counts)
+    if shared := [row for row in shared if descriptions[row[0]] == 1]:
+        yield "Shared options:"
+        yield _list(shared)
     if examples := examples_for(path):
         yield "\n".join(["```sh", *examples, "```"])
-    if isinstance(command, click.Group):
-        for name, subcommand in sorted(command.commands.items()):
-            if not subcommand.hidden:
-                yield from _command_blocks(subcommand, f"{path} {name}")
+    for name, subcommand in subcommands.items():
+        yield from _command_blocks(subcommand, f"{path} {name}", described | set(shared))
 
 
-def _usage(command: click.Command) -> Iterator[str]:
+def _subcommands(command: click.Command) -> dict[str, click.Command]:
+    commands = command.commands if isinstance(command, click.Group) else {}
+    return {name: each for name, each in sorted(commands.items()) if not each.hidden}
+
+
+def _usage(command: click.Command, described: set[Row]) -> Iterator[str]:
     # Click's own usage format varies between versions, and this page must be reproducible.
     for parameter in command.params:
         if isinstance(parameter, click.Argument):
             text = _placeholder(parameter)
             yield text if parameter.required or text.startswith("[") else f"[{text}]"
-    if _option_rows(command):
+    rows = _option_rows(command)
+    for flags, text in rows:
+        if (flags, text) in described:
+            first = flags.split("`")[1]
+            yield first if REQUIRED in text else f"[{first}]"
+    if not described.issuperset(rows):
         yield "[OPTIONS]"
     if any("--json" in parameter.opts for parameter in command.params):
         yield "[--json]"
@@ -85,7 +114,7 @@ def _placeholder(parameter: click.Parameter) -> str:
     return parameter.opts[0].lstrip("-").replace("-", "_").upper()
 
 
-def _option_rows(command: click.Command) -> list[tuple[str, str]]:
+def _option_rows(command: click.Command) -> list[Row]:
     rows = []
     for option in command.params:
         if not isinstance(option, click.Option) or option.hidden or "--json" in option.opts:
@@ -94,7 +123,7 @@ def _option_rows(command: click.Command) -> list[tuple[str, str]]:
         flags = ", ".join(f"`{flag}{value}`" for flag in (*option.opts, *option.secondary_opts))
         text = " ".join((option.help or "").split())
         if option.required:
-            text += " Required."
+            text += REQUIRED
         if option.show_default:
             text += f" [default: {_default(option)}]"
         rows.append((flags, text))
@@ -108,6 +137,10 @@ def _default(option: click.Option) -> str:
         return f"`{(option.opts if option.default else option.secondary_opts)[0]}`"
     values = option.default if isinstance(option.default, tuple) else (option.default,)
     return ", ".join(f"`{value}`" for value in values)
+
+
+def _list(rows: list[Row]) -> str:
+    return "\n".join(f"- {flags}: {text}" for flags, text in rows)
 
 
 def _table(headings: tuple[str, str], rows: list[tuple[str, str]]) -> str:
