@@ -15,7 +15,12 @@ SECTIONS = {
     "approvals": ("Approvals of staged releases", ("package", "version")),
     "grants": ("Grants created", ("kind", "organization", "name", "command")),
 }
-HEADINGS = {"command": "REMOVE WITH", "last_used_at": "LAST USED", "expires_at": "EXPIRES"}
+HEADINGS = {
+    "through": "VIA ORGANIZATION",
+    "command": "REMOVE WITH",
+    "last_used_at": "LAST USED",
+    "expires_at": "EXPIRES",
+}
 
 
 def format_report(report: dict[str, Any]) -> str:

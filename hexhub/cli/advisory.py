@@ -41,7 +41,7 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
     except Malformed as error:
         raise Failed(f"{file}: {error}", PARTIAL if read else 5) from None
     result = {"read": read, "changed": changed} | ({"problems": problems} if problems else {})
-    show(result, as_json, f"{read} read, {changed} new or changed")
+    show(result, as_json, f"advisories: {read} read, {changed} new or changed")
     if not about_hex and not changed:
         click.echo(f"hexhub: {file}: no advisory in this file affects a Hex package", err=True)
     for problem in problems:

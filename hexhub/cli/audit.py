@@ -32,17 +32,22 @@ def audit() -> None:
     type=click.Path(path_type=Path, dir_okay=False),
     help="Write to this file, which is replaced only by a complete export.",
 )
+@click.option(
+    "--standard-names",
+    is_flag=True,
+    help="Add `position`, `timestamp` and `actor`. Verifying them requires 0.4.0 or later.",
+)
 @click.pass_obj
-def export(options: Options, since: str | None, output: Path | None) -> None:
+def export(options: Options, since: str | None, output: Path | None, standard_names: bool) -> None:
     """Print the audit log as JSON lines, oldest first, with hashes."""
     if output is None:
-        for line in _export_lines(options, since):
+        for line in _export_lines(options, since, standard_names):
             click.echo(line)
         return
     bar = Progress("records")
     try:
         with replacing(output) as file:
-            for count, line in enumerate(_export_lines(options, since), 1):
+            for count, line in enumerate(_export_lines(options, since, standard_names), 1):
                 file.write(f"{line}\n".encode())
                 bar.count(count)
     except OSError as error:
@@ -51,7 +56,7 @@ def export(options: Options, since: str | None, output: Path | None) -> None:
         bar.end()
 
 
-def _export_lines(options: Options, since: str | None) -> Iterator[str]:
+def _export_lines(options: Options, since: str | None, standard_names: bool) -> Iterator[str]:
     after = 0
     while True:
         query = {"after": str(after)} | ({"since": since} if since else {})
@@ -59,7 +64,8 @@ def _export_lines(options: Options, since: str | None) -> Iterator[str]:
         if not lines:
             return
         for line in lines:
-            yield json_for_terminal(json.dumps(line, ensure_ascii=False))
+            added = audit_log.standard_fields(line) if standard_names else {}
+            yield json_for_terminal(json.dumps(line | added, ensure_ascii=False))
         after = lines[-1]["place"]
 
 
@@ -76,7 +82,11 @@ def verify(file: BinaryIO, as_json: bool) -> None:
         raise Failed(f"the hash chain is broken: {error}", 5) from None
     if not count:
         raise Failed("the export has no records, so nothing was verified: export it again", 5)
-    show({"records": count, "holds": True}, as_json, f"{count} records, the hash chain is intact")
+    show(
+        {"records": count, "intact": True, "holds": True},
+        as_json,
+        f"{count} records, the hash chain is intact",
+    )
 
 
 COMMANDS = (audit,)

@@ -167,10 +167,11 @@ def _describe_backup(file: str, checked: read.Summary) -> dict[str, Any]:
 
 def _format_summary(value: dict[str, Any]) -> str:
     state = "incomplete" if value["missing"] else "intact"
+    secrets = "secrets encrypted" if value["secrets"] == "wrapped" else "no secrets"
     summary = (
         f"{value['file']}: {state}, created at {value['created_at']}, "
         f"log entry {value['applied']}, "
-        f"{value['objects']} objects, {value['content_bytes']} bytes, secrets {value['secrets']}, "
+        f"{value['objects']} objects, {value['content_bytes']} bytes, {secrets}, "
         f"signed by {value['fingerprint']}"
     )
     return "\n".join([summary, *(f"missing  {checksum}" for checksum in value["missing"])])
@@ -356,8 +357,10 @@ def restore(
         }
 
     value = execute("restore", work())
-    word = "can be restored" if dry_run else "restored; start the node"
-    text = f"{_format_summary(value)}\n{word}, data in {value['data_dir']}"
+    outcome = f"restored to {value['data_dir']}; start the node"
+    if dry_run:
+        outcome = f"the backup can be restored to {value['data_dir']}"
+    text = f"{_format_summary(value)}\n{outcome}"
     if not dry_run:
         text += "\nIf this hub replaces the original, then run `hexhub takeover`."
     show(value, as_json, text)

@@ -83,7 +83,8 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
         text = f"{_describe_stale(failed)}\n{text}"
     if unknown := len(stale) - len(failed):
         click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
-    show({"files": len(rows), "bytes": size, "stale": stale}, as_json, text)
+    listed = [row | {"reason": row["why"]} for row in stale]
+    show({"files": len(rows), "bytes": size, "stale": listed}, as_json, text)
 
 
 def _cached_files(options: Options) -> list[dict[str, Any]]:

@@ -25,6 +25,7 @@ MAIL_S = 10.0
 SLOW_S = 5
 SKEW_NOTE_S, SKEW_BAD_S = 2.0, 30.0
 SET_CLOCK = "enable NTP (timedatectl set-ntp true)"
+HEALTH_LABELS = {"applied": "applied log index", "behind": "awaiting replication"}
 
 
 def check_dns(config: Config) -> Iterator[Finding]:
@@ -59,11 +60,17 @@ def check_node(options: Options) -> Iterator[Finding]:
         # the state of the upstream is reported, and never counts as a failure of the node
         level = "ok" if state.get("ok") else "note" if part == "upstream" else "bad"
         fix = state.pop("fix", "docs/operations/README.md")
-        words = ", ".join(f"{name} {text}" for name, text in state.items() if name != "ok")
-        yield Finding(part, level, words or "healthy", "" if level == "ok" else fix)
+        details = ", ".join(_describe_health(*each) for each in state.items() if each[0] != "ok")
+        yield Finding(part, level, details or "healthy", "" if level == "ok" else fix)
     yield Finding("node", "ok" if status == 200 else "bad", f"/health returned {status}")
     if taken > SLOW_S:
         yield Finding("node", "note", f"took {taken:.1f} s to respond", "check its load")
+
+
+def _describe_health(name: str, value: object) -> str:
+    if isinstance(value, bool):
+        value = "yes" if value else "no"
+    return f"{HEALTH_LABELS.get(name, name.replace('_', ' '))} {value}"
 
 
 def check_signing_key(options: Options) -> Iterator[Finding]:

@@ -76,28 +76,33 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
     ]
     own = value["members"][0]
     behind = own.get("missing_objects", value["blobs_behind"])
-    words = (
-        f"{value['node']} is {value['role']} in term {value['term']}, applied {value['applied']}; "
-        f"{'a' if value['quorum'] else 'no'} quorum, leader {value['leader'] or 'unknown'}; "
-        f"{'an unknown number of' if behind is None else behind} objects to fetch\n"
+    quorum = "the cluster has a quorum" if value["quorum"] else "no quorum: writes fail"
+    summary = (
+        f"{value['node']} is {value['role']} (Raft term {value['term']}, "
+        f"applied log index {value['applied']})\n"
+        f"{quorum}; the leader is {value['leader'] or 'unknown'}\n"
     )
+    if behind != 0:
+        summary += f"objects that this node has yet to fetch: {behind or 'unknown'}\n"
     if value.get("replica") and value["stale_seconds"]:
-        words += f"this replica has been out of sync for {value['stale_seconds']:.0f} s\n"
+        summary += f"this replica has been out of sync for {value['stale_seconds']:.0f} s\n"
     if value.get("removed"):
-        words += "this node was removed from its cluster and rejects writes until it rejoins\n"
+        summary += "this node was removed from its cluster and rejects writes until it rejoins\n"
     if value.get("former_member"):
-        words += f"this node is no longer a member and does not serve clients: {REJOIN}\n"
+        summary += f"this node is no longer a member and does not serve clients: {REJOIN}\n"
     if value.get("drained"):
-        words += with_hub("this node is drained: `hexhub cluster undrain` returns it to service\n")
-    words += "".join(f"{each.said}; {each.fix}\n" for each in identity_findings(value))
+        summary += with_hub(
+            "this node is drained: `hexhub cluster undrain` returns it to service\n"
+        )
+    summary += "".join(f"{each.said}; {each.fix}\n" for each in identity_findings(value))
     if value.get("waits_for") and not value.get("rejoin_refusal"):
-        words += f"waiting for {value['waits_for']}\n"
+        summary += f"waiting for {value['waits_for']}\n"
     for address, why in value.get("refused", {}).items():
-        words += f"handshake failed with the node at {address}: {why}\n"
+        summary += f"handshake failed with the node at {address}: {why}\n"
     show(
         value,
         as_json,
-        words
+        summary
         + format_table(
             rows, ("MEMBER", "ROLE", "REACHABLE", "APPLIED", "LAG", "MISSING OBJECTS", "VERSION")
         ),

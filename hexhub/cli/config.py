@@ -62,7 +62,7 @@ def config_check(options: Options, as_json: bool) -> None:
         if finding.level == "bad":
             raise Failed(f"{finding.said}: run `{finding.fix}`")
         warn(f"{finding.said}: {finding.fix}")
-    show({"good": True}, as_json, "the settings are valid")
+    show({"valid": True, "good": True}, as_json, "the settings are valid")
 
 
 @config.command("reload")

@@ -143,13 +143,22 @@ def doctor(context: click.Context, as_json: bool) -> None:
     found = [replace(each, fix=with_hub(each.fix)) for each in run_checks(options)]
     lines = []
     for each in found:
-        lines.append(f"{LEVELS[each.level]}  {each.about}: {each.said}")
+        lines.append(f"{LEVELS[each.level]}  {_check_name(each)}: {each.said}")
         if each.fix and each.level != "ok":
             lines.append(f"      fix: {each.fix}")
-    value = {"at": now().isoformat(), "findings": [asdict(each) for each in found]}
+    value = {"at": now().isoformat(), "findings": [_finding_json(each) for each in found]}
     show(value, as_json, "\n".join(lines))
     if any(each.level == "bad" for each in found):
         raise Failed("some checks failed", 1)
+
+
+def _check_name(finding: Finding) -> str:
+    return "configuration" if finding.about == "set-up" else finding.about
+
+
+def _finding_json(finding: Finding) -> dict[str, str]:
+    """`about` and `said` are the released names of `check` and `message`."""
+    return {"check": _check_name(finding), "message": finding.said} | asdict(finding)
 
 
 @doctor.command("client")

@@ -20,12 +20,18 @@ from hexhub.cli.rules import read_lock
 from hexhub.config import Config
 from hexhub.errors import Malformed
 from hexhub.formats.lockfile import LockedRelease
+from hexhub.formats.rule_names import display_name
 from hexhub.schema import PUBLIC
 
 CONCURRENCY = 8
 FETCH_TIMEOUT_S = 900.0
 """Outlasts the hub's own timeouts and retries for a download."""
 UPGRADE_ADVICE = "upgrade the hub to 0.4.0 or later"
+STATUS_LABELS = {"had": "already cached"}
+CIRCUIT_STATES = {
+    "closed": "in use (circuit closed)",
+    "open": "requests paused after failures (circuit open)",
+}
 
 
 @click.group("mirror", cls=CommandGroup)
@@ -122,7 +128,7 @@ def is_unknown_route(error: Failed) -> bool:
 
 def file_result(path: str, status: str, why: str = "") -> dict[str, Any]:
     """Build one file's row for `report_results`."""
-    return {"path": path, "status": status, "why": why}
+    return {"path": path, "status": status, "reason": why, "why": why}
 
 
 def progress(items: Iterable[Any], length: int, label: str) -> Iterator[Any]:
@@ -137,13 +143,14 @@ def progress(items: Iterable[Any], length: int, label: str) -> Iterator[Any]:
 def report_results(results: list[dict[str, Any]], as_json: bool) -> None:
     """Print the result for each file. Raises Failed unless all of them are cached."""
     counts = Counter(row["status"] for row in results)
-    told = [row for row in results if row["status"] not in ("had", "fetched")]
-    lines = [(row["path"], row["status"], row["why"]) for row in told]
-    sums = ", ".join(f"{counts[each]} {each}" for each in sorted(counts))
+    problems = [row for row in results if row["status"] not in ("had", "fetched")]
+    lines = [(row["path"], row["status"], row["why"]) for row in problems]
+    sums = ", ".join(f"{counts[each]} {STATUS_LABELS.get(each, each)}" for each in sorted(counts))
     text = f"{len(results)} files requested: {sums or 'nothing'}"
     if lines:
         text = format_table(lines, ("FILE", "RESULT", "REASON")) + "\n\n" + text
-    show({"wanted": len(results), **counts, "files": results}, as_json, text)
+    value = {"requested": len(results), "wanted": len(results), **counts, "files": results}
+    show(value, as_json, text)
     if counts["failed"] or counts["missing"]:
         raise Failed(f"{counts['failed'] + counts['missing']} files are not cached", 1)
     if counts["refused"]:
@@ -271,7 +278,9 @@ def mirror_stats(options: Options, as_json: bool) -> None:
         (kind, str(sums["files"]), format_size(sums["bytes"]))
         for kind, sums in value["kept"].items()
     ]
-    state = "offline mode" if upstream["offline"] else f"circuit {upstream['circuit']}"
+    state = CIRCUIT_STATES.get(upstream["circuit"], f"circuit {upstream['circuit']}")
+    if upstream["offline"]:
+        state = "offline mode"
     if upstream.get("key_unknown"):
         state = "public key not configured (hexhub mirror key)"
     lines = [
@@ -282,13 +291,16 @@ def mirror_stats(options: Options, as_json: bool) -> None:
         f"requests  {_sums(upstream['requests'])}",
         f"responses {_sums(value['answers'])}",
         f"refused   {_sums(value['refused'])}",
-        f"removed   {value.get('removed_upstream', 0)} cached tarballs, by the upstream",
+        f"removed   {value.get('removed_upstream', 0)} cached releases no longer exist upstream",
     ]
     show(value, as_json, "\n".join(lines))
 
 
 def _sums(counts: dict[str, int]) -> str:
-    return ", ".join(f"{count} {name}" for name, count in sorted(counts.items())) or "none"
+    return (
+        ", ".join(f"{count} {display_name(name)}" for name, count in sorted(counts.items()))
+        or "none"
+    )
 
 
 def format_size(size: float) -> str:

@@ -12,6 +12,7 @@ STATES = {
     "withheld": "deleted; the upstream package is withheld",
     "served": "deleted; the upstream package is served",
 }
+SERVED = {"own": "this hub's", "upstream": "the upstream"}
 
 
 @click.group("package", cls=CommandGroup)
@@ -41,7 +42,7 @@ def package_allow(options: Options, name: str, wins: str, as_json: bool) -> None
     repository, package_name = _split(name)
     body = {"repository": repository, "name": package_name, "wins": wins}
     value = options.request("POST", "/names/allowed", body=body)
-    show(value, as_json, f"{name} is allowed; {wins} wins")
+    show(value, as_json, f"{name} may be published; {SERVED[wins]} package takes precedence")
 
 
 @package.command("disallow")
@@ -64,7 +65,7 @@ def package_allowed(options: Options, as_json: bool) -> None:
     """List names that are allowed despite an upstream conflict."""
     value = options.request("GET", "/names/allowed")
     rows = [(f"{row['repository']}/{row['name']}", row["wins"]) for row in value]
-    show(value, as_json, format_table(rows, ("NAME", "WINS")))
+    show(value, as_json, format_table(rows, ("NAME", "PRECEDENCE")))
 
 
 @package.command("clashes")

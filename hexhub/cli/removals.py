@@ -42,11 +42,11 @@ def package_remove(
     path = _path(package_name)
     if not consent.dry_run:
         _require_reason(reason)
-    there = options.request("GET", f"{path}/versions")
-    if version and version not in there:
+    versions = options.request("GET", f"{path}/versions")
+    if version and version not in versions:
         raise Failed(f"{package_name} has no version {version}", 3)
     what = f"version {version} of {package_name}" if version else package_name
-    whole = what if version else f"{package_name} with all its versions ({' '.join(there)})"
+    whole = what if version else f"{package_name} with all its versions ({' '.join(versions)})"
     if not consent.confirm(whole, as_json):
         return
     if version:
@@ -60,7 +60,7 @@ def show_removal(value: dict[str, Any], as_json: bool) -> None:
     what = f"{value['repository']}/{value['name']}"
     if "version" in value:
         what = f"version {value['version']} of {what}"
-    show(value, as_json, f"Removed {what}; it stays reserved")
+    show(value, as_json, f"Removed {what}; it cannot be published again")
 
 
 @package.command("move")

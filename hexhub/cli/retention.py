@@ -42,16 +42,16 @@ def list_all(options: Options, as_json: bool) -> None:
         for row in value["rules"]
     ]
     text = (
-        format_table(rows, ("WHERE", "KEEP", "DAYS", "ONLY", "LAST RUN"))
+        format_table(rows, ("SCOPE", "KEEP NEWEST", "KEEP DAYS", "DELETES", "LAST RUN"))
         if rows
         else "no retention policies"
     )
-    back = [
+    restorable = [
         (f"{row['repository']}/{row['package']}", row["version"], _day(row["until"]))
         for row in value["restorable"]
     ]
-    if back:
-        text += "\n\n" + format_table(back, ("PACKAGE", "VERSION", "RESTORABLE UNTIL"))
+    if restorable:
+        text += "\n\n" + format_table(restorable, ("PACKAGE", "VERSION", "RESTORABLE UNTIL"))
     show(value, as_json, text)
 
 
@@ -97,8 +97,8 @@ def set_rules(
 
 def show_change(value: dict[str, Any], as_json: bool, dry_run: bool) -> None:
     """Print the result of `retention set`."""
-    said = "would be deleted" if dry_run else "will be deleted at the first run, in one day"
-    show(value, as_json, f"{_releases(value['going'])} {said}{_format_versions(value['going'])}")
+    outcome = "would be deleted" if dry_run else "will be deleted at the first run, in one day"
+    show(value, as_json, f"{_releases(value['going'])} {outcome}{_format_versions(value['going'])}")
 
 
 def _releases(gone: dict[str, list[str]]) -> str:
@@ -123,8 +123,8 @@ def show_policy(options: Options, where: str, as_json: bool) -> None:
 def _preview(options: Options, where: str, as_json: bool) -> None:
     path, query = _path_and_query(where)
     value = options.request("GET", path, query=query, timeout_s=RUN_TIMEOUT_S)
-    going = f"{_releases(value['going'])} would be deleted{_format_versions(value['going'])}"
-    show(value, as_json, f"{value['effective']['summary']}\n{going}")
+    preview = f"{_releases(value['going'])} would be deleted{_format_versions(value['going'])}"
+    show(value, as_json, f"{value['effective']['summary']}\n{preview}")
 
 
 @retention.command("keep-all")

@@ -11,6 +11,7 @@ from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.errors import Malformed
 from hexhub.formats import lockfile
+from hexhub.formats.rule_names import display_name, format_age, stored_id
 
 
 @click.group("rules", cls=CommandGroup)
@@ -28,15 +29,20 @@ def rules_list(options: Options, as_json: bool) -> None:
     """List the rules of every repository."""
     value = options.request("GET", "/rules")
     rows = [
-        (row["repository"], row["id"], row["value"] or "", row["created_at"][:16]) for row in value
+        (row["repository"], display_name(row["id"]), _value(row), row["created_at"][:16])
+        for row in value
     ]
     text = format_table(rows, ("REPOSITORY", "RULE", "VALUE", "SINCE")) if rows else "no rules"
     show(value, as_json, text)
 
 
+def _value(rule: dict[str, Any]) -> str:
+    return format_age(rule["value"]) if rule["kind"] == "cooldown" else rule["value"] or ""
+
+
 def _add(options: Options, as_json: bool, **values: object) -> None:
     value = options.request("POST", "/rules", body=values)
-    show(value, as_json, f"Added rule '{value['id']}'{_of(value['repository'])}")
+    show(value, as_json, f"Added rule '{display_name(value['id'])}'{_of(value['repository'])}")
 
 
 def _of(repository: str) -> str:
@@ -188,13 +194,19 @@ def _add_licence(
 @click.pass_obj
 def rules_remove(options: Options, rule: str, repository: str, as_json: bool) -> None:
     """Remove a rule; RULE is its name in `rules list`."""
-    value = options.request("POST", "/rules/remove", body={"id": rule, "repository": repository})
-    show(value, as_json, f"Removed rule '{rule}'{_of(repository)}")
+    body = {"id": stored_id(rule), "repository": repository}  # older nodes know only this spelling
+    try:
+        value = options.request("POST", "/rules/remove", body=body)
+    except Failed as error:
+        if error.exit_code != 3:
+            raise
+        raise Failed(f"{error}; `hexhub rules list` shows the names", 3) from None
+    show(value, as_json, f"Removed rule '{display_name(rule)}'{_of(repository)}")
 
 
 def _verdict(value: dict[str, Any]) -> str:
     if value["refused"]:
-        return f"refused by '{value['rule']}': {value['why']}"
+        return f"refused by '{display_name(value['rule'])}': {value['why']}"
     return "passes, but the upstream removed it" if value.get("removed") else "passes"
 
 

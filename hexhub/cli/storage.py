@@ -22,6 +22,16 @@ from hexhub.cli.storage_migration import migration
 from hexhub.errors import HubError
 
 UNAVAILABLE, DAMAGED, PARTIAL = 6, 7, 10
+STATS_LABELS = {
+    "objects": "objects",
+    "bytes": "bytes",
+    "pointed_to": "referenced",
+    "unreferenced": "unreferenced",
+    "unreferenced_bytes": "unreferenced bytes",
+    "damaged": "damaged",
+    "missing": "missing",
+    "behind": "awaiting replication",
+}
 
 
 @click.group("storage", cls=CommandGroup)
@@ -40,8 +50,8 @@ def stats(options: Options, as_json: bool) -> None:
 
 def show_stats(value: dict[str, Any], as_json: bool) -> None:
     """Print the result of `storage stats`."""
-    text = "\n".join(f"{name.replace('_', ' ')}: {each}" for name, each in value.items())
-    show(value, as_json, text)
+    lines = [f"{label}: {value[name]}" for name, label in STATS_LABELS.items() if name in value]
+    show(value, as_json, "\n".join(lines))
 
 
 @storage.command("sweep")
@@ -68,7 +78,9 @@ def show_sweep(value: dict[str, Any], as_json: bool) -> None:
         click.echo(f"hexhub: sweep skipped: {skipped}", err=True)
     if "would_delete" in value:
         lines = [f"{each['object']}  {each['bytes']} bytes" for each in value["objects"]]
-        show(value, as_json, "\n".join([*lines, f"{value['would_delete']} would be deleted"]))
+        show(
+            value, as_json, "\n".join([*lines, f"{value['would_delete']} objects would be deleted"])
+        )
     else:
         show(value, as_json, f"{value['deleted']} deleted")
 
@@ -211,7 +223,7 @@ async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]
         bar.end()
         await bucket.close()
         await local.close()
-    return asdict(report)
+    return asdict(report) | {"total": report.wanted, "already_present": report.there}
 
 
 storage.add_command(migration)

@@ -21,6 +21,15 @@ from hexhub.local import control_socket
 TIMEOUT_S = 30.0
 CHUNK_SIZE = 1 << 20
 EXIT_CODES = {401: 4, 403: 4, 404: 3, 409: 5, 422: 5, 428: 2, 429: 6, 503: 6, 504: 6}
+FIELD_LABELS = {
+    "emails.email": "email",
+    "expires_s": "expires",
+    "licence": "license",
+    "permissions.domain": "permission",
+    "permissions.resource": "permission",
+    "right": "role",
+}
+"""The request fields whose names differ from the command's argument."""
 
 
 @dataclass(frozen=True)
@@ -139,12 +148,15 @@ def error_message(value: Any, status: int) -> str:
     if isinstance(errors, str):
         return errors
     if isinstance(errors, dict):
-        return "; ".join(f"{name}: {_flatten(text)}" for name, text in errors.items())
+        return "; ".join(_field_errors(errors))
     message = str(value.get("message") or value.get("error_description") or f"HTTP {status}")
     return "not found" if status == 404 and message == "Page not found" else message
 
 
-def _flatten(value: object) -> str:
-    if isinstance(value, dict):
-        return ", ".join(f"{name} {_flatten(text)}" for name, text in value.items())
-    return str(value)
+def _field_errors(errors: Mapping[str, object], prefix: str = "") -> Iterator[str]:
+    """Yield `field: message` for each error. A nested field is named by its dotted path."""
+    for name, problem in errors.items():
+        if isinstance(problem, dict):
+            yield from _field_errors(problem, f"{prefix}{name}.")
+        else:
+            yield f"{FIELD_LABELS.get(prefix + name, prefix + name)}: {problem}"

@@ -16,6 +16,7 @@ from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import RefusedByRule
 from hexhub.formats import registry as wire
+from hexhub.formats.rule_names import display_name
 from hexhub.schema import PUBLIC, Advisory, Rule
 
 if TYPE_CHECKING:
@@ -66,9 +67,8 @@ class ActiveRules:
         if verdict.refused:
             assert verdict.rule is not None
             self.refused[verdict.rule.kind] += 1
-            raise RefusedByRule(
-                f"{name} {version} is blocked by the rule '{verdict.rule.id}': {verdict.why}"
-            )
+            rule = display_name(verdict.rule.id)
+            raise RefusedByRule(f"{name} {version} is blocked by the rule '{rule}': {verdict.why}")
 
     def _changed(self, change: Change) -> None:
         if change.keys is None or any(record in (Rule, Advisory) for record, _ in change.keys):

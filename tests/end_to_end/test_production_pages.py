@@ -111,7 +111,7 @@ def test_production_page(hub):
     assert f"URL='https://{HOST}'" in hub.run("hexhub doctor client").stdout
     hub.run("until ls /var/backups/hexhub/hexhub-*Z.tar.gz; do sleep 0.2; done")
     verify = "hexhub backup verify /var/backups/hexhub --passphrase-file /etc/hexhub/passphrase"
-    assert "secrets wrapped" in hub.run(verify).stdout
+    assert "secrets encrypted" in hub.run(verify).stdout
     assert_private_files(hub, "/var/backups/hexhub")
 
 

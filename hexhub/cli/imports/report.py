@@ -10,6 +10,7 @@ from hexhub.cli.node import Failed, show
 
 PARTIAL = 10
 UNVERIFIED = 7
+STATES = {"there": "already on the hub", "left out": "not imported, because they are inactive"}
 
 
 @dataclass
@@ -29,7 +30,7 @@ class Report:
             "different": self.differences,
             "unverified": self.unverified,
         }
-        lines = [f"{count} {what}" for what, count in sorted(self.counts.items())]
+        lines = [_format_count(what, count) for what, count in sorted(self.counts.items())]
         for label, items in ({"warning": self.warnings} | problems).items():
             lines += [f"{label} {name}: {with_hub(why)}" for name, why in sorted(items.items())]
         summary = ", ".join(f"{len(items)} {label}" for label, items in problems.items() if items)
@@ -45,3 +46,11 @@ class Report:
         show(value, as_json, "\n".join(lines) or "nothing found")
         if summary:
             raise Failed(f"the import is incomplete: {summary}", PARTIAL)
+
+
+def _format_count(key: str, count: int) -> str:
+    """Format an entry of `counts`. Its keys, such as `release there`, are part of the JSON."""
+    noun, _, state = key.partition(" ")
+    if noun in ("release", "owner", "retirement") and count != 1:
+        noun += "s"
+    return f"{count} {noun} {STATES.get(state, state)}"

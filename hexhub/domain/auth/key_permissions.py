@@ -15,6 +15,7 @@ from hexhub.schema import PUBLIC, Organization, Package, Permission
 
 PERMISSIONS_MAX = 100
 NO_ACCESS = "you do not have access to this repository"
+NO_PACKAGE_ACCESS = "you do not have access to this package"
 RESOURCE_INVALID = "invalid resource for given domain"
 NOT_BY_KEY = "this key cannot grant the hub permission: use hexhub key create"
 NOT_HELD = (
@@ -154,5 +155,5 @@ def _access_problem(view: View, owner: str, domain: str, resource: str | None) -
         allowed = view.get(Package, repository, package) is not None and permissions.is_owner(
             view, actor, repository, package, "maintainer"
         )
-        return None if allowed else "you do not have access to this package"
+        return None if allowed else NO_PACKAGE_ACCESS
     return None

@@ -217,6 +217,19 @@ def export_record(row: AuditRecord) -> Params:
     return _hashed_fields(row) | {"hash": row.hash.hex() if row.hash else None}
 
 
+def standard_fields(record: Mapping[str, Any]) -> Params:
+    """Return an exported record's `place`, `moment` and `by` under standard names.
+
+    An export has them only on request: verifiers of earlier releases hash every field.
+    """
+    by = record.get("by")
+    return {
+        "position": record.get("place"),
+        "timestamp": record.get("moment"),
+        "actor": "anonymous" if by == "nobody" else by,
+    }
+
+
 def digest(row: AuditRecord) -> bytes:
     """Return the SHA-256 of the record as compact JSON with sorted keys, without `hash`."""
     return hashlib.sha256(msgspec.json.encode(_hashed_fields(row), order="sorted")).digest()
@@ -244,7 +257,9 @@ def verify(lines: Iterator[Mapping[str, Any]]) -> int:
     """Check an export. Returns the number of records. Raises Malformed at the first invalid one."""
     count, previous = 0, None
     for line in lines:
-        covered = {name: value for name, value in line.items() if name != "hash"}
+        # A standard field is exempt only while it repeats a hashed one, so a change is detected.
+        exempt = {name for name, value in standard_fields(line).items() if line.get(name) == value}
+        covered = {name: line[name] for name in line.keys() - exempt - {"hash"}}
         found = hashlib.sha256(msgspec.json.encode(covered, order="sorted")).hexdigest()
         if found != line.get("hash"):
             raise Malformed(f"record {line.get('place')} was changed")

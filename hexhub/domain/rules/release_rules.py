@@ -20,7 +20,7 @@ from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.rules import license_rules
 from hexhub.errors import Errors, Invalid, Malformed, NotFound
-from hexhub.formats import registry as wire
+from hexhub.formats import registry as wire, rule_names
 from hexhub.formats.registry_values import (
     Advisory,
     RegistryPackage,
@@ -211,9 +211,9 @@ def _cooldown(rule: Rule, release: RegistryRelease, now: datetime) -> Verdict:
     until = release.published_at + timedelta(seconds=int(rule.value or 0))
     if now >= until:
         return ALLOWED
-    return Verdict(
-        True, rule, f"younger than {rule.id} allows, until {until:%Y-%m-%d %H:%M} UTC", until
-    )
+    age = rule_names.format_age(rule.value)
+    why = f"it is less than {age} old; the cooldown lasts until {until:%Y-%m-%d %H:%M} UTC"
+    return Verdict(True, rule, why, until)
 
 
 def _retired(rule: Rule, release: RegistryRelease) -> Verdict:
@@ -259,7 +259,7 @@ def build_rule(
 ) -> Rule:
     """Validate user input and build a rule. Raises Invalid with all errors."""
     errors: dict[str, str | Errors] = {}
-    names = str(pattern)
+    kind, names = rule_names.stored_id(kind), str(pattern)
     if not isinstance(pattern, str) or not PATTERN.fullmatch(names):
         errors["pattern"] = "must be a package's name, with * for any characters"
     if requirement is not None:
@@ -303,7 +303,7 @@ def _value(kind: str, value: object) -> str | None:
             return _parse_severity(value)
         case license_rules.KIND:
             return license_rules.parse_value(value)
-    raise Invalid({"kind": "must be allow, deny, cooldown, retired, advisory or licence"})
+    raise Invalid({"kind": "must be allow, deny, cooldown, retired, advisory or license"})
 
 
 def parse_rule(text: str, now: datetime, repository: str = PUBLIC) -> Rule:
@@ -312,7 +312,7 @@ def parse_rule(text: str, now: datetime, repository: str = PUBLIC) -> Rule:
     Examples: `deny left_pad < 1.4.0`, `cooldown 7d`, `advisory high acme_*`.
     """
     kind, _, rest = text.strip().partition(" ")
-    if kind in ("license", license_rules.KIND):
+    if rule_names.stored_id(kind) == license_rules.KIND:
         value_text, _, pattern = rest.partition(" of ")
         return build_rule(
             license_rules.KIND, pattern.strip() or "*", None, value_text, now, repository
@@ -330,10 +330,7 @@ def format_rule(rule: Rule) -> str:
     """Format a rule as the line that `parse_rule` accepts."""
     if rule.kind == license_rules.KIND:
         return rule.id
-    value = rule.value
-    if rule.kind == "cooldown":
-        hours = int(value or 0) // 3600
-        value = f"{hours // 24}d" if hours % 24 == 0 else f"{hours}h"
+    value = rule_names.format_age(rule.value) if rule.kind == "cooldown" else rule.value
     named = rule.pattern if rule.pattern != "*" or rule.kind in ("allow", "deny") else None
     return " ".join(filter(None, (rule.kind, value, named, rule.requirement)))
 
@@ -354,7 +351,7 @@ def _parse_severity(value: object) -> str:
 def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
     """Add a rule; one of the same id is replaced. Raises NotFound for an unknown repository."""
     if rule.repository != PUBLIC and tx.get(Organization, rule.repository) is None:
-        raise NotFound(f"no repository {rule.repository[:100]}")
+        raise NotFound(f"there is no repository {rule.repository[:100]}")
     if rule.kind == license_rules.KIND:
         cluster_version.require_after_first_release(tx, "license rules")
     tx.put(rule)
@@ -366,9 +363,9 @@ def remove(
     tx: Transaction, origin: Origin, id: str, now: datetime, repository: str = PUBLIC
 ) -> None:
     """Remove a rule. Raises NotFound."""
-    rule = tx.get(Rule, repository, id)
+    rule = tx.get(Rule, repository, rule_names.stored_id(id))
     if rule is None:
-        raise NotFound(f"no rule {id[:300]} of {repository[:100]}")
+        raise NotFound(f"{repository[:100]} has no rule '{rule_names.display_name(id[:300])}'")
     tx.delete(rule)
     audit.record(tx, origin, "rule.remove", _audit_params(rule), now)
 

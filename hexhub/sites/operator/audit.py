@@ -11,6 +11,7 @@ from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain.core import audit
 from hexhub.errors import BadRequest
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import (
@@ -28,16 +29,22 @@ PLACE_DIGITS_MAX = 12
 
 
 @routes.get("/audit", allow=READ)
-@Spec(query={"since": str | None, "after": str | None})
+@Spec(query={"since": str | None, "after": str | None, "standard_names": bool})
 async def export(call: Call) -> StreamResponse:
-    """Up to 500 records after the position `after`, not older than `since`."""
+    """Up to 500 records after the position `after`, not older than `since`.
+
+    `standard_names` adds `position`, `timestamp` and `actor` beside `place`, `moment` and `by`.
+    The hash does not cover the added fields.
+    """
     store = call.hub.store
     await audit_chain.seal_waiting(store)
     since, after = _moment(call.query.get("since")), _place(call.query.get("after"))
+    standard = parameters.flag(call, "standard_names")
 
     def read(view: View) -> list[audit.Params]:
         found = audit.chain(view, after=after, since=since)
-        return [audit.export_record(row) for row in islice(found, LINES_MAX)]
+        records = [audit.export_record(row) for row in islice(found, LINES_MAX)]
+        return [each | audit.standard_fields(each) for each in records] if standard else records
 
     return json_response(await table_scans.read_in_thread(store, read))  # `since` may skip years
 

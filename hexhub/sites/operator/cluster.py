@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.errors import Invalid
+from cluster import NotJoined
+from hexhub.errors import Invalid, Unavailable
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -137,7 +138,10 @@ async def transfer(call: Call) -> StreamResponse:
     to = call.body.get("to")
     if to is not None and not isinstance(to, str):
         raise Invalid({"to": "must be the name of a member"})
-    return json_response(await cluster_members.transfer(call.hub, to))
+    try:
+        return json_response(await cluster_members.transfer(call.hub, to))
+    except NotJoined as error:
+        raise Unavailable(f"leadership was not transferred: {error}") from error
 
 
 @routes.post("/cluster/snapshot", allow=WRITE)

@@ -16,6 +16,7 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler
 from hexhub.schema import Job
+from hexhub.sites.operator import standard_names
 from hexhub.sites.operator.jobs import describe_job
 from hexhub.sites.operator.pipeline import READ, json_response, operator_origin
 from hexhub.tasks.jobs import Progress
@@ -66,7 +67,8 @@ async def run(call: Call, behavior: Behavior, handler: Handler) -> StreamRespons
 
 
 def _accepted(call: Call, job: Job) -> Response:
-    response = json_response(describe_job(call, job), 202)
+    aliases = standard_names.ALIASES["GET /jobs/{id}"]
+    response = json_response(standard_names.add_to_value(describe_job(call, job), aliases), 202)
     response.headers[JOB_HEADER] = job.id
     response.headers["Location"] = f"{ADMIN_API}/jobs/{job.id}/result"
     return response

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 
 from cluster import View
 from hexhub.domain.accounts import permissions, users
+from hexhub.domain.auth import key_permissions
 from hexhub.errors import Errors, HubError, Invalid, InvalidAsText, NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Membership, Organization, Package, Policy, Release
@@ -20,6 +21,13 @@ _NAMES = {
     "policies": "lower-case letters, digits and `_`",
 }
 """The characters of a valid name, by the last fixed segment of the route."""
+_PERMISSION_PROBLEMS = {
+    key_permissions.NO_ACCESS: "the key's owner has no access to this organization, or it does not exist",
+    key_permissions.NO_PACKAGE_ACCESS: "the key's owner does not own this package, or it does not exist",
+    key_permissions.RESOURCE_INVALID: "the resource is missing or invalid; "
+    "valid examples are api:read, repository:ORG, package:ORG/NAME and repositories",
+}
+"""The public messages address the key's owner, but an operator creates keys for others."""
 
 
 def explain_error(call: Call, error: HubError) -> HubError:
@@ -42,17 +50,19 @@ def _subject(call: Call) -> str:
 def _add_field_details(errors: Errors, call: Call) -> dict[str, str | Errors]:
     subject = _subject(call)
     found: dict[str, str | Errors] = {}
-    for field, said in errors.items():
-        if isinstance(said, Mapping):
-            found[field] = _add_field_details(said, call)
-        elif said == "is invalid" and field == "domain":
+    for field, message in errors.items():
+        if isinstance(message, Mapping):
+            found[field] = _add_field_details(message, call)
+        elif message == "is invalid" and field == "domain":
             found[field] = f"must be one of {', '.join(sorted(permissions.DOMAINS))}"
-        elif said == "has invalid format" and field == "name" and subject in _NAMES:
+        elif (
+            message == "has invalid format" and field in ("name", "username") and subject in _NAMES
+        ):
             found[field] = f"has invalid format; use only {_NAMES[subject]}"
-        elif said == "unknown user":
+        elif message == "unknown user":
             found[field] = f"unknown user {call.parameter(field)}"
         else:
-            found[field] = said
+            found[field] = _PERMISSION_PROBLEMS.get(message, message)
     return found
 
 

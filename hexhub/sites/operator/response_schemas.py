@@ -8,6 +8,8 @@ from typing import Any
 
 import yaml
 
+from hexhub.sites.operator import standard_names
+
 _TYPES = {"str": "string", "time": "string", "int": "integer", "float": "number", "bool": "boolean"}
 
 
@@ -15,7 +17,10 @@ _TYPES = {"str": "string", "time": "string", "int": "integer", "float": "number"
 def load(*, closed: bool = False) -> dict[str, dict[str, Any]]:
     """Return a schema for each `METHOD /pattern`. `closed` rejects undeclared fields."""
     shapes = yaml.safe_load(Path(__file__).with_name("responses.yaml").read_bytes())["routes"]
-    return {route: _convert(shape, closed) for route, shape in shapes.items()}
+    schemas = {route: _convert(shape, closed) for route, shape in shapes.items()}
+    for route, aliases in standard_names.ALIASES.items():
+        standard_names.add_to_schema(schemas[route], aliases)
+    return schemas
 
 
 def _convert(shape: Any, closed: bool) -> dict[str, Any]:

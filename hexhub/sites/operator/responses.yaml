@@ -2,6 +2,7 @@
 # and the tests validate the responses that they receive.
 #
 # [T] is an array, {"*": T} is a map, `a|b` is either type, and a field `name~` may be absent.
+# standard_names.py adds a second name for each deprecated field.
 
 shared:
   voter_change: &voter_change {pending_objects: int, sources: [str], lost: [{used_by: str,
@@ -86,7 +87,7 @@ routes:
   DELETE /accepted-advisories/{organization}/{advisory}: {revoked: str}
   GET /audit: [{place: int, previous: str|null, moment: time, by: str, n: str, action: str,
     params: object, user: str|null, organization: str|null, package: str|null, key: str|null,
-    ip: str, user_agent: str, hash: str|null}]
+    ip: str, user_agent: str, hash: str|null, position~: int, timestamp~: time, actor~: str}]
   POST /secret/repair: {rewrapped: int, unreadable: [{name: str, fix: str}]}
   GET /secret/status: {stale: bool, unreadable: array|null}
   GET /cluster: {node: str, cluster: str|null, role: str, replica: bool, stale_seconds: float|null,

@@ -84,7 +84,7 @@ async def sweep(call: Call) -> StreamResponse:
     hub = call.hub
     older = call.body.get("older_than_s", GRACE_S)
     if not isinstance(older, int) or older < GRACE_MIN_S:
-        raise BadRequest(f"older_than_s: {GRACE_MIN_S} seconds at least")
+        raise BadRequest(f"older_than_s: must be at least {GRACE_MIN_S} seconds (one hour)")
     older, collector = min(older, GRACE_MAX_S), hub.files.collector
     if not parameters.dry_run(call):
         deleted = await collector.sweep(older)

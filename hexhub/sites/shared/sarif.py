@@ -10,6 +10,7 @@ import msgspec
 from hexhub import __version__
 from hexhub.domain.projects.lock_findings import CheckedRelease, Finding
 from hexhub.formats.control_characters import without_controls
+from hexhub.formats.rule_names import display_name
 from hexhub.sites.shared import lock_reports
 from hexhub.sites.shared.lock_reports import Report
 
@@ -21,7 +22,7 @@ TITLES = {
     "retired": "Retired release ({id})",
     "rule": "Release blocked by the rule '{id}'",
     "license": "License blocked by the rule '{id}'",
-    "cooldown": "Release younger than the rule '{id}' allows",
+    "cooldown": "Release in the cooldown of the rule '{id}'",
     "removed": "Removed release ({id})",
     "unknown": "Unknown release",
 }
@@ -92,7 +93,7 @@ def _result(
 
 
 def _rule(id: str, one: Finding) -> dict[str, Any]:
-    title = TITLES[one.kind].format(id=one.id) if one.kind in TITLES else one.text
+    title = TITLES[one.kind].format(id=display_name(one.id)) if one.kind in TITLES else one.text
     title = without_controls(title) or id
     details = f"{title} ({', '.join((one.id, *one.aliases))})" if one.kind == "advisory" else title
     rule: dict[str, Any] = {

@@ -100,7 +100,7 @@ async def test_an_import_continues_after_bad_records_and_exits_with_10(node, tmp
     ]
     (tmp_path / "osv.jsonl").write_text("\n".join(lines))
     output = await node("advisory", "import", str(tmp_path / "osv.jsonl"))
-    assert (output.code, output.out) == (10, "2 read, 2 new or changed\n")
+    assert (output.code, output.out) == (10, "advisories: 2 read, 2 new or changed\n")
     assert "line 2 skipped" in output.err
     assert "line 3 skipped: A-2" in output.err
 

@@ -175,23 +175,23 @@ async def test_the_last_administrator_stays(node: Node, name: str) -> None:
     ("arguments", "said"),
     [
         (("user", "create", "ab", "--email", "a@example.org"), "username"),
-        (("user", "create", "good_name", "--email", "nowhere"), "emails"),
+        (("user", "create", "good_name", "--email", "nowhere"), "email: has invalid format"),
         (("user", "create", "hexpm", "--email", "a@example.org"), "is reserved"),
         (("org", "create", "no", "--admin", "{user}"), "name"),
         (("org", "create", "phone-box", "--admin", "{user}"), "has invalid format"),
         (
             ("key", "create", "k", "--user", "{user}", "--permission", "all"),
-            "domain must be one of",
+            "permission: must be one of",
         ),
         (
             ("key", "create", "k", "--user", "{user}", "--permission", "repository:none"),
-            "you do not have access to this repository",
+            "the key's owner has no access to this organization",
         ),
         (("key", "create", "k", "--user", "{user}", "--expires", "999999w"), "expires"),
         (("key", "create", "x" * 200, "--user", "{user}"), "name"),
     ],
 )
-async def test_what_a_rule_refuses_is_said_and_exits_with_5(
+async def test_invalid_input_is_explained_and_exits_with_5(
     node: Node, name: str, arguments: tuple[str, ...], said: str
 ) -> None:
     await _user(node, name)

@@ -64,7 +64,7 @@ async def test_a_package_and_a_version_are_removed_for_a_reason(node: Node, mara
 
     assert (await node("package", "remove", "hexpm/acorn", "2.0.0")).code == USAGE
     done = await node("package", "remove", "hexpm/acorn", "2.0.0", "--reason", "a secret in it")
-    assert done.out == "Removed version 2.0.0 of hexpm/acorn; it stays reserved\n"
+    assert done.out == "Removed version 2.0.0 of hexpm/acorn; it cannot be published again\n"
     assert (await node.hub.nobody.get("/api/packages/acorn/releases/2.0.0")).status == 404
     whole = await node("package", "remove", "hexpm/acorn", "--reason", "malware")
     assert whole.code == DONE
@@ -127,7 +127,7 @@ async def test_files_are_read_as_windows_saves_them(
     assert (await node("policy", "put", "forest", "strict", policy)).code == DONE
     assert "Für alle" in (await node("policy", "list", "forest")).out
     osv = save("osv.jsonl", "\n".join(json.dumps(advisory(id=f"EEF-{n}")) for n in range(3)))
-    assert (await node("advisory", "import", osv)).out == "3 read, 3 new or changed\n"
+    assert (await node("advisory", "import", osv)).out == "advisories: 3 read, 3 new or changed\n"
     audit = save("audit.jsonl", (await node("audit", "export")).out)
     assert (await node("audit", "verify", audit)).code == DONE
 
@@ -142,9 +142,15 @@ async def test_advisories_come_from_json_lines_and_zip(
         writer.writestr("EEF-9.json", json.dumps(advisory(id="EEF-9")))
         writer.writestr("README", "not an advisory")
 
-    assert (await node("advisory", "import", str(lines))).out == "3 read, 3 new or changed\n"
-    assert (await node("advisory", "import", str(archive))).out == "1 read, 1 new or changed\n"
-    assert (await node("advisory", "import", str(archive))).out == "1 read, 0 new or changed\n"
+    assert (
+        await node("advisory", "import", str(lines))
+    ).out == "advisories: 3 read, 3 new or changed\n"
+    assert (
+        await node("advisory", "import", str(archive))
+    ).out == "advisories: 1 read, 1 new or changed\n"
+    assert (
+        await node("advisory", "import", str(archive))
+    ).out == "advisories: 1 read, 0 new or changed\n"
     listed = json.loads((await node("advisory", "list", "--json")).out)
     assert [row["id"] for row in listed] == ["EEF-0", "EEF-1", "EEF-2", "EEF-9"]
     found = (await mara.get("/api/packages/acorn")).value["security_advisories"]

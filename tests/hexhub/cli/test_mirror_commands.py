@@ -81,9 +81,9 @@ async def test_a_licence_is_denied_by_command_and_tried_before(
     node, lock = place.node, tmp_path / "mix.lock"
     lock.write_text(f'%{{"pine": {{:hex, :pine, "1.0.0", "{SUM}", [:mix], [], "hexpm", "{SUM}"}}}}')
     tried = await node("rules", "test", "--lock", str(lock), "--licence", "Apache 2")
-    assert (tried.code, "licence deny Apache-2.0" in tried.out) == (RULE, True)
+    assert (tried.code, "license deny Apache-2.0" in tried.out) == (RULE, True)
     said = await node("rules", "licence", "deny", "AGPL-*", "--repository", "acme")
-    assert (said.code, said.out) == (DONE, "Added rule 'licence deny AGPL-*' for acme\n")
+    assert (said.code, said.out) == (DONE, "Added rule 'license deny AGPL-*' for acme\n")
     assert (await node("rules", "licence", "allow", "MIT", "--package", "p*")).code == DONE
     wrong = await node("rules", "licence", "deny", "APGL-*")
     assert "there is no SPDX license" in wrong.err
@@ -295,6 +295,6 @@ async def test_a_release_that_the_upstream_removed_is_told_by_every_command(plac
     mirror.mirrored.evict("packages/pine")  # as 0.3.0 recorded the removal of a package
     await mirror.copies.flush()
     assert "2026-02-03" in (await place.node("mirror", "show", "pine")).out
-    assert "1 cached tarballs, by the upstream" in (await place.node("mirror", "stats")).out
+    assert "1 cached releases no longer exist upstream" in (await place.node("mirror", "stats")).out
     explained = await place.node("rules", "explain", "pine", "1.0.0")
     assert "passes, but the upstream removed it" in explained.out

@@ -86,6 +86,12 @@ def test_a_verdict_says_how_a_spelling_was_read() -> None:
     assert found.rule.id == "licence deny GPL-*"
 
 
+def test_both_spellings_of_the_kind_build_the_stored_rule() -> None:
+    built = release_rules.build_rule("license", "*", None, "deny MIT", NOW)
+    assert (built.kind, built.id) == ("licence", "licence deny MIT")
+    assert built == release_rules.build_rule("licence", "*", None, "deny MIT", NOW)
+
+
 def test_a_rule_for_some_packages_comes_before_one_for_all() -> None:
     rules = rule("deny AGPL-3.0-only"), rule("allow AGPL-*", "pine")
     assert rules[1].id == "licence allow AGPL-* of pine"
