@@ -102,7 +102,7 @@ def test_what_the_image_copies_is_let_through_and_makes_a_whole_package(tmp_path
     wanted |= {
         f"hexhub/manual_pages/{path.relative_to(ROOT / 'docs')}"
         for path in (ROOT / "docs").rglob("*")
-        if path.suffix in {".md", ".json", ".yaml"}
+        if path.suffix in {".md", ".json", ".yaml", ".svg", ".webp"}
     }
     assert wanted - there == set()
 

@@ -76,6 +76,8 @@ def test_a_node_publishes_serves_and_restarts(python, tmp_path, monkeypatch):
         assert uploaded.status == 201
         for path in ("/", "/help", "/packages/oak", "/names", "/metrics", "/health"):
             assert node.request("GET", path).status == 200, path
+        for image in ("diagrams/topology.svg", "screenshots/package-light.webp"):
+            assert node.request("GET", f"/help/manual/{image}").status == 200, image
         node.command("backup", "create", str(tmp_path / "backup.tar.gz"), "--without-secrets")
         assert node.stop() == 0
         node.restart()

@@ -148,8 +148,9 @@ def test_what_is_wrong_on_a_machine_comes_with_the_line_that_mends_it(
 @needs_curl
 @pytest.mark.mix
 def test_every_set_up_that_the_docs_show_is_a_good_one(node: RunningNode, tmp_path: Path) -> None:
-    """By the real mix, with the lines of docs/clients.md and the README."""
-    lines = (ROOT / "docs" / "clients.md").read_text() + (ROOT / "README.md").read_text()
+    """By the real mix, with the lines of the manual and the README."""
+    pages = ("docs/developers.md", "docs/clients.md", "README.md")
+    lines = "".join((ROOT / page).read_text() for page in pages)
     shown = re.findall(
         r"(?m)^(?:curl [^\n`]*\n)?mix hex\.repo (?:add|set)\b[^\n`…]*(?:KEY|pem)\b", lines
     )

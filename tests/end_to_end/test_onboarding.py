@@ -91,7 +91,7 @@ def test_an_invited_member_publishes_with_mix(node, admin, machine, private_rele
     member = Person(node)
     form = member.get(copy(invited, "Invitation link"))
     member.submit(form, "/invitation", username="nia", password=PASSWORD)
-    command = copy(member.get("/help/publishing"), "Publish with mix")
+    command = copy(member.get("/help/publishing"), "Publish a package")
 
     project = write_project(tmp_path, "billing", "1.0.0")
     machine(project).run(with_key(command, create_key(member, "laptop")))
@@ -165,7 +165,7 @@ def test_the_gitlab_job_publishes(node, admin, machine, private_release, tmp_pat
 
 @pytest.mark.mix
 def test_a_ci_job_publishes_with_a_stored_key(admin, machine, private_release, tmp_path):
-    guide = admin.get("/help/publishing")
+    guide = admin.get("/help/manual/clients")
     (script,) = yaml.safe_load(copy(guide, "GitLab CI"))["publish"]["script"]
     steps = yaml.safe_load(copy(guide, "GitHub Actions"))["jobs"]["publish"]["steps"]
     assert steps[-1]["run"].strip() == script

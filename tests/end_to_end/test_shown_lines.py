@@ -56,11 +56,11 @@ class Reader:
         return [html.unescape(re.sub("<[^>]+>", "", block)) for block in blocks]
 
     def lines(self, path: str) -> list[str]:
-        """The lines for a shell among them."""
+        """The lines for a shell among them that are filled in for this hub."""
         return [
             line
             for block in self.shown(path)
-            if block.startswith(COMMANDS) and "gleam" not in block
+            if block.startswith(COMMANDS) and "gleam" not in block and self.node.url in block
             for line in block.splitlines()
             if line.startswith(COMMANDS)
         ]
@@ -88,6 +88,8 @@ def reader(
     node: RunningNode, mara: str, outside: BlockingProxy, tmp_path_factory: pytest.TempPathFactory
 ) -> Reader:
     node.create_organization("acme", admin="mara")
+    node.create_user("olaf")
+    node.command("org", "member", "add", "acme", "olaf", "--role", "read")
     for name, where in (("my_package", None), ("ledger", "acme")):
         node.must_publish(tarball(name, "1.0.0", mix_project(name, "1.0.0")), mara, where)
     trunk = tarball("my_trunk", "1.0.0", rebar3_project("my_trunk", "1.0.0"))
@@ -103,7 +105,7 @@ def test_public_packages_are_fetched(reader: Reader, path: str) -> None:
     name = f"public{path.replace('/', '-')}"
     project = reader.project(name, DEPENDENCY)
     machine = reader.machine(name, project, HUB_KEY=reader.key)
-    about_others = ("publish", "/repos/", "hexhub mcp")
+    about_others = ("publish", "hex.retire", "hex.owner", "/repos/", "hexhub mcp")
     lines = [line for line in reader.lines(path + PUBLIC) if not any(map(line.count, about_others))]
     checks = [line for line in lines if "@mix.lock" in line]  # of what was fetched
 
@@ -133,16 +135,20 @@ def test_packages_and_docs_are_published_retired_and_reverted(
     project = write_project(reader.folder / repository, "my_package", "1.1.0")
     machine = reader.machine(repository, project)
     query = f"?repository={repository}"
-    publish, _rebar3, revert, retire = (
-        line.replace("1.0.0", "1.1.0") for line in reader.lines(f"/help/publishing{query}")
+    publish, retire, revert, add_owner = (
+        line.replace("1.0.0", "1.1.0").replace("USERNAME", "olaf")
+        for line in reader.lines(f"/help/publishing{query}")
+        if line.startswith("HEX_API_URL=")
     )
     (docs,) = reader.lines(f"/help/docs{query}")
 
-    reader.paste(machine, publish, docs, retire)
+    reader.paste(machine, publish, docs, retire, add_owner)
 
     path = f"/api/repos/{repository}/packages/my_package/releases/1.1.0"
     release = reader.node.request("GET", path, key=reader.key).json()
     assert release["retirement"]["reason"] == "invalid"
+    owner = f"/api/repos/{repository}/packages/my_package/owners/olaf"
+    assert reader.node.request("GET", owner, key=reader.key).json()["level"] == "maintainer"
     reader.paste(machine, revert)
     assert reader.node.request("GET", path, key=reader.key).status == 404
 

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import posixpath
+import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import cache
 from importlib import resources
+from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 from urllib.parse import urlsplit
@@ -23,7 +25,15 @@ if TYPE_CHECKING:
 DIRECTORY = Path(str(resources.files("hexhub"))) / "manual_pages"
 """A symbolic link to docs/ in a checkout, and a copy in the wheel."""
 INDEX_PAGE = "README"
-DOWNLOAD_TYPES = {".json": "application/json", ".yaml": "text/plain"}
+DOWNLOAD_TYPES = {
+    ".json": "application/json; charset=utf-8",
+    ".yaml": "text/plain; charset=utf-8",
+    ".svg": "image/svg+xml",
+    ".webp": "image/webp",
+}
+SNIPPET_MARKER = re.compile(r"<!-- snippet: (\S+) (\S+) -->\s*")
+SEPARATOR = "\0"
+"""Stands for a snippet in rendered HTML. The parser replaces this character in a page's text."""
 
 T = TypeVar("T")
 
@@ -32,11 +42,24 @@ _thread = ThreadPoolExecutor(1, thread_name_prefix="manual")
 
 
 @dataclass(frozen=True, slots=True)
+class SnippetBlock:
+    """A code block that a hub renders for each request. `repository` is the manual's example."""
+
+    name: str
+    repository: str
+    heading: str
+
+
+@dataclass(frozen=True, slots=True)
 class Page:
-    """A rendered page. `html` omits the title; `contents` has (anchor, heading) pairs."""
+    """A rendered page, which is cached for all readers and so contains nothing about a hub.
+
+    `parts` is the HTML below the title, split at its snippets. `contents` has (anchor, heading)
+    pairs.
+    """
 
     title: str
-    html: Markup
+    parts: list[Markup | SnippetBlock]
     contents: list[tuple[str, str]]
     sections: list[Item]
 
@@ -47,7 +70,7 @@ async def page(name: str) -> Page | None:
 
 
 async def download(name: str) -> tuple[str, bytes] | None:
-    """Return the content type and body of a file that the manual links to."""
+    """Return the content type and body of an image or another file of the manual."""
     content_type = DOWNLOAD_TYPES.get(posixpath.splitext(name)[1])
     if content_type is None or name not in await run(_files):
         return None
@@ -82,6 +105,8 @@ def _render(name: str) -> Page:
         _rewrite_links(token.children or [], name)
     headings = [at for at, token in enumerate(tokens) if token.type == "heading_open"]
     title = _text(tokens[headings[0] + 1])
+    sections = _sections(name, title, tokens, headings)
+    blocks = _extract_snippets(tokens)
     html = parser.renderer.render(tokens[headings[0] + 3 :], parser.options, {})
     for tag in ("pre", "table"):  # Keyboard users must be able to scroll these.
         html = html.replace(f"<{tag}>", f'<{tag} tabindex="0">')
@@ -90,7 +115,24 @@ def _render(name: str) -> Page:
         for at in headings
         if tokens[at].tag == "h2"
     ]
-    return Page(title, Markup(html), contents, _sections(name, title, tokens, headings))
+    first, *rest = map(Markup, html.split(SEPARATOR))
+    parts: list[Markup | SnippetBlock] = [first]
+    for block, text in zip(blocks, rest, strict=True):
+        parts += block, text
+    return Page(title, parts, contents, sections)
+
+
+def _extract_snippets(tokens: list[Token]) -> list[SnippetBlock]:
+    """Replace each marked code block with `SEPARATOR`, and return the blocks in order."""
+    blocks, heading = [], ""
+    for token, following in pairwise(tokens):
+        if token.type == "heading_open":
+            heading = _text(following)
+        elif token.type == "html_block" and (marker := SNIPPET_MARKER.fullmatch(token.content)):
+            blocks.append(SnippetBlock(marker[1], marker[2], heading))
+            token.content = ""
+            following.type, following.content = "html_block", SEPARATOR
+    return blocks
 
 
 def _sections(name: str, title: str, tokens: list[Token], headings: list[int]) -> list[Item]:
@@ -107,6 +149,8 @@ def _sections(name: str, title: str, tokens: list[Token], headings: list[int]) -
 
 
 def _text(token: Token) -> str:
+    if token.type == "image":
+        return ""
     if token.children:
         return "".join(map(_text, token.children))
     return " " if token.type in ("softbreak", "html_block", "html_inline") else token.content
@@ -117,11 +161,12 @@ def _url(name: str, anchor: str) -> str:
 
 
 def _rewrite_links(tokens: list[Token], page: str) -> None:
-    """Point relative links at /help. Links to source files become plain text."""
+    """Point relative links and images at /help. Links to source files become plain text."""
     for at, token in enumerate(tokens):
-        if token.type != "link_open":
+        attribute = {"link_open": "href", "image": "src"}.get(token.type)
+        if attribute is None:
             continue
-        link = urlsplit(str(token.attrs["href"]))
+        link = urlsplit(str(token.attrs[attribute]))
         if link.scheme or not link.path:
             continue
         target = posixpath.normpath(posixpath.join(posixpath.dirname(page), link.path))
@@ -129,4 +174,4 @@ def _rewrite_links(tokens: list[Token], page: str) -> None:
             close = next(each for each in tokens[at:] if each.type == "link_close")
             token.hidden = close.hidden = True
         else:
-            token.attrs["href"] = _url(target.removesuffix(".md"), link.fragment)
+            token.attrs[attribute] = _url(target.removesuffix(".md"), link.fragment)

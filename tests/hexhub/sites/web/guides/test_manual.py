@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import html
 import re
+from pathlib import Path
 
 from hexhub.sites.web.admin.pipeline import HELP_TOPICS, SECTIONS
-from hexhub.sites.web.guides import manual
+from hexhub.sites.web.guides import hub_snippets, manual
+from hexhub.sites.web.guides.manual_urls import MOVED_PAGES
 from tests.hexhub.browser import Browser
 
 
@@ -28,7 +31,11 @@ async def test_linked_pages_and_downloads_are_served(hub):
         assert response.status == 200, path
         assert not re.search(r'(href|src)="(?![/#]|\w+:)', response.text), path
         pending |= set(re.findall(r'href="(/help[^"#?]*)', response.text)) - seen
-    assert {"/help/start", "/help/manual/sso", "/help/manual/monitoring/alerts.yaml"} <= seen
+    assert {
+        "/help/manual/developers",
+        "/help/manual/sso",
+        "/help/manual/monitoring/alerts.yaml",
+    } <= seen
     names = {file.relative_to(manual.DIRECTORY) for file in manual.DIRECTORY.rglob("*.md")}
     unlinked = {f"/help/manual/{name.with_suffix('')}" for name in names} - seen
     assert unlinked <= {"/help/manual/README"}
@@ -40,3 +47,79 @@ async def test_provenance_build_type_redirects_to_trusted_publishing(hub):
     response = await Browser(hub).get("/help/ci")
     assert response.status == 302
     assert response.location == "/help/manual/trusted-publishing"
+
+
+async def test_released_urls_still_resolve(hub):
+    """released_pages.txt lists every page and file that a release has served."""
+    browser = Browser(hub)
+    released = Path(__file__).with_name("released_pages.txt").read_text().split()
+    assert MOVED_PAGES.keys() <= set(released)
+    for name in set(released) - MOVED_PAGES.keys():
+        assert await manual.page(name) or await manual.download(name), name
+    for name, target in MOVED_PAGES.items():
+        for suffix in ("", ".md"):
+            response = await browser.get(f"/help/manual/{name}{suffix}")
+            assert (response.status, response.location) == (301, f"/help/manual/{target}")
+        path, _, anchor = response.location.partition("#")
+        assert f'id="{anchor}"' in (await browser.get(path)).text
+    for guide in ("start", "publishing", "private", "mirror", "docs", "api"):
+        response = await browser.get(f"/help/{guide}")
+        assert response.status == 200
+        assert hub.hub.url in commands(response), guide
+
+
+async def test_the_api_page_lists_the_endpoints(hub):
+    for path in ("/help/api", "/help/manual/api"):
+        assert "<code>/users/me</code>" in (await Browser(hub).get(path)).text
+
+
+async def test_images_are_served_with_their_type_and_have_alt_text(hub):
+    pages = await manual.run(manual.pages)
+    markup = "".join(
+        part for page in pages.values() for part in page.parts if isinstance(part, str)
+    )
+    images = re.findall(r'<img src="([^"]+)" alt="([^"]*)"', markup)
+    assert len(images) == markup.count("<img") > 5
+    for source, description in images:
+        response = await hub.nobody.get(source)
+        assert description, source
+        assert response.status == 200, source
+        expected = "image/svg+xml" if source.endswith(".svg") else "image/webp"
+        assert response.headers["Content-Type"] == expected
+        assert "default-src 'none'" in response.headers["Content-Security-Policy"]
+
+
+def commands(response):
+    blocks = re.findall(r"<pre.*?</pre>", response.text, re.DOTALL)
+    return html.unescape(re.sub("<[^>]+>", "", "\n".join(blocks)))
+
+
+async def test_snippets_show_each_reader_only_their_own_organization(hub):
+    await hub.organization("zeta", await hub.user("mara", password="correct horse battery"))
+    member, anonymous = Browser(hub), Browser(hub)
+    await member.sign_in("mara", "correct horse battery")
+    path = "/help/manual/developers"
+
+    shown = await member.get(path)
+    assert f"{hub.hub.url}/repos/zeta --fetch-public-key {hub.hub.keys.fingerprint}" in commands(
+        shown
+    )
+    assert "hub.example.com" not in shown.text
+    assert shown.headers["Cache-Control"] == "no-store"
+
+    shown = await anonymous.get(path)
+    assert "zeta" not in shown.text
+    assert "--organization ORGANIZATION" in commands(shown)
+    for name in ("zeta", "missing", "%3Cscript%3E"):
+        assert (await anonymous.get(f"{path}?repository={name}")).status == 404
+
+    assert "--organization" not in commands(await member.get(f"{path}?repository=hexpm"))
+    public = commands(await member.get("/help/manual/clients?repository=hexpm"))
+    assert 'organization: "zeta"' in public
+    assert '#{\n  name => <<"hexpm">>' in public
+
+
+async def test_the_mirror_page_reports_a_missing_upstream(hub):
+    response = await Browser(hub).get("/help/mirror")
+    assert hub_snippets.NO_UPSTREAM in response.text
+    assert f"HEX_MIRROR={hub.hub.url}" not in commands(response)

@@ -1,0 +1,64 @@
+"""Fill a manual page's snippets with this hub's URL, its public key and the reader's repository."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from markupsafe import Markup
+
+from hexhub.http.call import Call
+from hexhub.hub import Hub
+from hexhub.schema import PUBLIC
+from hexhub.sites.web.common import setup_snippets
+from hexhub.sites.web.common.setup_snippets import Step
+from hexhub.sites.web.guides import setup
+from hexhub.sites.web.guides.manual import Page, SnippetBlock
+
+TRANSPARENT_MIRROR = frozenset({"mirror", "mirror-rebar3", "mirror-docker"})
+"""Snippets that fetch from the root URL, to which clients send no key."""
+NO_UPSTREAM = "This hub has no upstream, so it serves only the packages that were published here."
+KEY_REQUIRED = (
+    "This hub requires an API key, and clients send none to a mirror. "
+    "Use the merged repository instead."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class FilledPage:
+    """A page's parts for one reader. A step without text is unavailable, and its note says why.
+
+    `repository` is empty if no snippet depends on the reader's selection.
+    """
+
+    parts: list[Markup | Step]
+    repository: str = ""
+
+
+def fill(call: Call, page: Page) -> FilledPage:
+    """Render the snippets. Raises NotFound if the reader cannot see the selected repository."""
+    blocks = [part for part in page.parts if isinstance(part, SnippetBlock)]
+    selected = organization = ""
+    if any(block.repository != PUBLIC for block in blocks):
+        organization = setup.default_organization(call) or setup.ORGANIZATION_PLACEHOLDER
+        selected = setup.selected_repository(call) or organization
+        organization = organization if selected == PUBLIC else selected
+
+    def repository(block: SnippetBlock) -> str:
+        if block.repository == PUBLIC:
+            return PUBLIC
+        # These snippets have no variant for the public repository.
+        return organization if block.name.startswith("organization-") else selected
+
+    parts = [
+        _step(call.hub, part, repository(part)) if isinstance(part, SnippetBlock) else part
+        for part in page.parts
+    ]
+    return FilledPage(parts, selected)
+
+
+def _step(hub: Hub, block: SnippetBlock, repository: str) -> Step:
+    if block.name in TRANSPARENT_MIRROR and not setup.is_mirror_open(hub):
+        return Step(block.heading, "", NO_UPSTREAM if hub.mirror is None else KEY_REQUIRED)
+    text = setup_snippets.snippet(block.name, hub, repository)
+    note = setup_snippets.old_hex_note(hub.url) if "--no-oauth-exchange" in text else ""
+    return Step(block.heading, text, note)
