@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import datetime
 
 from cluster import Transaction, View
@@ -99,15 +100,25 @@ def remove(
     if owner is None:
         raise Invalid({"username": "user is not an owner of package"})
     others = [other for other in all_of(tx, package) if other.username != username]
-    if repository == PUBLIC and not others:
-        raise Invalid({"username": "cannot remove last owner of package"})
-    if repository == PUBLIC and not any(other.level == FULL for other in others):
-        raise Invalid({"username": "cannot remove the last full owner of package"})
+    if problem := removal_problem(owner, others):
+        raise Invalid({"username": problem})
     tx.delete(owner)
     _audit(tx, origin, "owner.remove", package, owner, now)
     if tell:
         recipients = [*(other.username for other in others), username]
         _notify(tx, recipients, "owner_removed", owner, now)
+
+
+def removal_problem(owner: Owner, owners: Iterable[Owner]) -> str | None:
+    """The reason why a package with these owners cannot lose this one, or None."""
+    if owner.repository != PUBLIC:
+        return None
+    others = [other for other in owners if other.username != owner.username]
+    if not others:
+        return "cannot remove last owner of package"
+    if not any(other.level == FULL for other in others):
+        return "cannot remove the last full owner of package"
+    return None
 
 
 def _notify(

@@ -86,15 +86,18 @@ def new_session(call: Call, username: str) -> tuple[Session, str]:
 
 def set_session_cookie(call: Call, response: StreamResponse, secret: str) -> None:
     """Set the session cookie."""
-    _set(call.hub, response, session_cookie(call.hub), secret, sessions.LIFETIME.total_seconds())
+    set_cookie(
+        call.hub, response, session_cookie(call.hub), secret, sessions.LIFETIME.total_seconds()
+    )
 
 
 def clear_session_cookie(call: Call, response: StreamResponse) -> None:
     """Delete the session cookie."""
-    _set(call.hub, response, session_cookie(call.hub), "", 0)
+    set_cookie(call.hub, response, session_cookie(call.hub), "", 0)
 
 
-def _set(hub: Hub, response: StreamResponse, name: str, value: str, seconds: float) -> None:
+def set_cookie(hub: Hub, response: StreamResponse, name: str, value: str, seconds: float) -> None:
+    """Set a cookie that scripts cannot read. Zero seconds deletes it."""
     response.set_cookie(
         name,
         value,

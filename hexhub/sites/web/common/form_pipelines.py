@@ -13,7 +13,14 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler
 from hexhub.schema import Session, User
-from hexhub.sites.web.common import browser_sessions, flash, form_state, lockouts, pages
+from hexhub.sites.web.common import (
+    browser_sessions,
+    flash,
+    form_state,
+    lockouts,
+    pages,
+    return_paths,
+)
 
 SIGNED_IN = Access("who is signed in", credentials=True)
 RECENTLY_AUTHENTICATED = Access("who is signed in and gave the password lately", credentials=True)
@@ -69,6 +76,9 @@ def _redirect_with_return(
 ) -> StreamResponse:
     """Redirect to `page` with a return path, preserving any submitted form values."""
     here = call.request.raw_path
+    if sent and here.startswith("/login/confirm"):
+        # A new sign-in replaces the reauthentication.
+        return pages.redirect(return_paths.with_return(page, return_paths.requested(call)))
     if sent:
         here = page_of(call) if page_of else _page_of_form(here.partition("?")[0])
     response = pages.redirect(f"{page}?return={quote(browser_sessions.local_path(here), safe='/')}")

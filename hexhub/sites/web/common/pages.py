@@ -19,6 +19,7 @@ from markupsafe import Markup
 from cluster import ClusterError
 from hexhub import __version__
 from hexhub.derived import time_slices
+from hexhub.domain.catalog import owners
 from hexhub.domain.operations import notices
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.control_characters import for_markup
@@ -35,8 +36,10 @@ from hexhub.sites.web.common import (
     form_errors,
     form_state,
     formatting,
+    return_paths,
     setup_snippets,
     static_files,
+    user_links,
 )
 from hexhub.sites.web.common.template_whitespace import CollapseWhitespace
 
@@ -85,6 +88,8 @@ HINTS = {
     503: "Nothing was changed. Try again in a few seconds.",
 }
 
+NOT_FOUND_WHILE_SIGNED_IN = "The page may have moved, or your account has no access to it."
+
 _CALL: ContextVar[Call | None] = ContextVar("call", default=None)
 
 
@@ -102,7 +107,11 @@ def templates() -> Environment:
     for each in (formatting, visibility, form_errors, audit_values):
         made.filters.update(each.FILTERS)
     made.globals.update(
-        asset=static_files.url_for, snippet=setup_snippets.snippet, version=__version__
+        asset=static_files.url_for,
+        owner_removal_problem=owners.removal_problem,
+        snippet=setup_snippets.snippet,
+        version=__version__,
+        with_return=return_paths.with_return,
     )
     return made
 
@@ -148,6 +157,7 @@ def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
         "theme": theme(call.request) if call else "system",
         "here": call.request.raw_path.partition("?")[0] if call else "/",
         "location": call.request.raw_path if call else "/",
+        "sign_in_url": return_paths.sign_in_url(call),
         "site": call.hub.branding if call else Branding(),
         "purpose": site_description(call),
         "upstream_name": upstream_name(call.hub) if call else "",
@@ -160,6 +170,7 @@ def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
         "query": str(call.query.get("search", "")) if call else "",
         "form_saved": form_state.is_saved(call),
         "typed": partial(form_state.values_for, call),
+        "user_link": partial(user_links.user_link, call) if call else str,
         **values,
     }
 
@@ -223,13 +234,16 @@ def error(status: int, message: str | None = None) -> Response:
     said = (
         bool(message) and message not in GENERIC_MESSAGES and message != HTTPStatus(status).phrase
     )
+    call = _CALL.get()
+    signed_in = call is not None and call.session is not None
     return page(
         "common/error.html",
         status=status,
         code=status,
         title=title,
         message=message if said else None,
-        hint=HINTS.get(status, ""),
+        hint=NOT_FOUND_WHILE_SIGNED_IN if status == 404 and signed_in else HINTS.get(status, ""),
+        offer_sign_in=status in (401, 404) and not signed_in,
     )
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from urllib.parse import quote
-
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import invitations, memberships, organizations
@@ -13,7 +11,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
 from hexhub.sites.shared import account_emails, invitations as shared
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -84,6 +82,11 @@ def _token_hash(call: Call) -> str:
     return call.hub.secret_hash(str(call.parameter("key") or ""))
 
 
+def _sign_in_url(call: Call) -> str:
+    """Return the URL that signs in and comes back to this invitation."""
+    return return_paths.with_return("/login", f"/invitation?key={call.parameter('key')}")
+
+
 def _offer(call: Call, errors: Errors, status: int = 200) -> Response:
     with call.hub.store.view() as view:
         row = invitations.find(view, _token_hash(call), call.now)
@@ -95,6 +98,7 @@ def _offer(call: Call, errors: Errors, status: int = 200) -> Response:
         invitation=row,
         already=invitations.ALREADY_MEMBER if organizations.role_includes(role, row.role) else None,
         key=call.parameter("key"),
+        sign_in_url=_sign_in_url(call),
         errors=errors,
         username=form_text(call, "username"),
         email=form_text(call, "email") or row.address,
@@ -121,8 +125,7 @@ async def join(call: Call) -> StreamResponse:
             )
             return pages.redirect(f"/orgs/{organization}")
         if not call.hub.password_sign_in:
-            back = quote(f"/invitation?key={call.parameter('key')}", safe="/")
-            return pages.redirect(f"/login?return={back}")
+            return pages.redirect(_sign_in_url(call))
         password = form_secret(call, "password")
         validation.check({"password": validation.password(password)})
         made = await store.transact(

@@ -17,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Link
 from hexhub.sites.shared import account_emails
-from hexhub.sites.web.common import browser_sessions, pages
+from hexhub.sites.web.common import browser_sessions, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     ANYONE,
     SIGNED_IN,
@@ -26,10 +26,10 @@ from hexhub.sites.web.common.form_pipelines import (
     form_text,
     require_session,
 )
+from hexhub.sites.web.common.return_paths import HOME
 
 routes = Routes(form_pipeline)
 
-HOME = "/dashboard"
 NEW_FOR = timedelta(days=7)
 """How long new users without an API key land on the setup page after signing in."""
 SECOND_FACTOR_TIMEOUT = timedelta(minutes=10)
@@ -37,10 +37,6 @@ SECOND_FACTOR_TIMEOUT = timedelta(minutes=10)
 INVALID_CREDENTIALS = "Invalid username or password"
 WRONG_CODE = "Invalid code. Codes change every 30 seconds."
 USED_CODE = "This code has already been used. Wait for the next one."
-
-
-def _return(call: Call) -> str:
-    return browser_sessions.local_path(call.parameter("return"), HOME)
 
 
 def _landing(call: Call, username: str) -> str:
@@ -55,12 +51,12 @@ def _landing(call: Call, username: str) -> str:
 async def show(call: Call) -> StreamResponse:
     """Show the sign-in form, or redirect if already signed in."""
     if call.session is not None:
-        return pages.redirect(_return(call))
+        return pages.redirect(return_paths.requested(call))
     return _form(call)
 
 
 def _form(call: Call, wrong: str | None = None, status: int = 200) -> Response:
-    return form(call, _return(call), wrong, status)
+    return form(call, return_paths.requested(call), wrong, status)
 
 
 def form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> Response:
@@ -72,6 +68,7 @@ def form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> 
         status=status,
         provider=provider,
         back=back,
+        sign_in_url=return_paths.with_return("/login", back),
         name=form_text(call, "username"),
         wrong=wrong,
         registration=call.hub.registration_open,
@@ -89,7 +86,7 @@ async def sign_in(call: Call) -> StreamResponse:
         return _form(call, str(error), 429)
     if user is None or user.disabled:
         return _form(call, INVALID_CREDENTIALS, 401)
-    return await continue_sign_in(call, user.username, _return(call), call.now)
+    return await continue_sign_in(call, user.username, return_paths.requested(call), call.now)
 
 
 async def continue_sign_in(
@@ -124,7 +121,7 @@ async def continue_sign_in(
         call.now,
         provider_session=provider_session,
     )
-    return pages.page("sign_in/login_code.html", ticket=ticket, back=back, wrong=None)
+    return _code_form(ticket, back)
 
 
 @routes.post("/login/code", allow=ANYONE)
@@ -137,17 +134,22 @@ async def second_factor(call: Call) -> StreamResponse:
     try:
         wrong = await _verify_code(call, link.username, typed)
     except TooManyRequests as error:
-        return _code_form(call, ticket, str(error), 429)
+        return _code_form(ticket, return_paths.requested(call), str(error), 429)
     if wrong:
-        return _code_form(call, ticket, wrong, 401)
+        return _code_form(ticket, return_paths.requested(call), wrong, 401)
     return await start_session(
         call, link.username, ticket_hash, provider_session=link.provider_session
     )
 
 
-def _code_form(call: Call, ticket: str, wrong: str, status: int) -> Response:
+def _code_form(ticket: str, back: str, wrong: str | None = None, status: int = 200) -> Response:
     return pages.page(
-        "sign_in/login_code.html", status=status, ticket=ticket, back=_return(call), wrong=wrong
+        "sign_in/login_code.html",
+        status=status,
+        ticket=ticket,
+        back=back,
+        sign_in_url=return_paths.with_return("/login", back),
+        wrong=wrong,
     )
 
 
@@ -194,7 +196,7 @@ async def start_session(
         sessions.create(tx, call.origin, session, call.now)
 
     await call.hub.store.transact(begin)
-    to = back or _return(call)
+    to = back or return_paths.requested(call)
     response = pages.redirect(_landing(call, username) if to == HOME else to)
     browser_sessions.set_session_cookie(call, response, cookie)
     return response
@@ -203,7 +205,7 @@ async def start_session(
 @routes.get("/login/confirm", allow=SIGNED_IN)
 async def show_reauthentication(call: Call) -> StreamResponse:
     """Prompt the signed-in user to reauthenticate."""
-    return confirm_form(call, _return(call))
+    return confirm_form(call, return_paths.requested(call))
 
 
 def confirm_form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> Response:
@@ -244,11 +246,11 @@ async def confirm(call: Call) -> StreamResponse:
     try:
         found = await auth.verify_password(call, user.username, form_secret(call, "password"))
     except TooManyRequests as error:
-        return confirm_form(call, _return(call), str(error), 429)
+        return confirm_form(call, return_paths.requested(call), str(error), 429)
     if found is None:
-        return confirm_form(call, _return(call), "Incorrect password", 401)
+        return confirm_form(call, return_paths.requested(call), "Incorrect password", 401)
     await call.hub.store.transact(sessions.confirm, session.id, call.now)
-    return pages.redirect(_return(call))
+    return pages.redirect(return_paths.requested(call))
 
 
 @routes.post("/login/confirm/code", allow=SIGNED_IN)
@@ -262,11 +264,11 @@ async def confirm_by_code(call: Call) -> StreamResponse:
     try:
         wrong = await _verify_code(call, user.username, form_text(call, "code"))
     except TooManyRequests as error:
-        return confirm_form(call, _return(call), str(error), 429)
+        return confirm_form(call, return_paths.requested(call), str(error), 429)
     if wrong:
-        return confirm_form(call, _return(call), wrong, 401)
+        return confirm_form(call, return_paths.requested(call), wrong, 401)
     await call.hub.store.transact(sessions.confirm, session.id, call.now)
-    return pages.redirect(_return(call))
+    return pages.redirect(return_paths.requested(call))
 
 
 @routes.post("/login/confirm/mail", allow=SIGNED_IN)
@@ -275,10 +277,12 @@ async def mail_link(call: Call) -> StreamResponse:
     if not _may_mail(call):
         raise NotFound
     try:
-        await account_emails.confirm_sign_in(call, require_session(call)[0].username, _return(call))
+        await account_emails.confirm_sign_in(
+            call, require_session(call)[0].username, return_paths.requested(call)
+        )
     except TooManyRequests as error:
-        return confirm_form(call, _return(call), str(error), 429)
-    return pages.page("sign_in/login_link.html", key=None, back=_return(call))
+        return confirm_form(call, return_paths.requested(call), str(error), 429)
+    return pages.page("sign_in/login_link.html", key=None, back=return_paths.requested(call))
 
 
 @routes.get("/login/confirm/link", allow=SIGNED_IN)
@@ -287,7 +291,7 @@ async def show_link(call: Call) -> StreamResponse:
     key = str(call.query.get("key", ""))
     with call.hub.store.view() as view:
         users.find_link(view, call.hub.secret_hash(key), users.CONFIRM, call.now)
-    return pages.page("sign_in/login_link.html", key=key, back=_return(call))
+    return pages.page("sign_in/login_link.html", key=key, back=return_paths.requested(call))
 
 
 @routes.post("/login/confirm/link", allow=SIGNED_IN)
@@ -298,7 +302,7 @@ async def confirm_by_link(call: Call) -> StreamResponse:
     await call.hub.store.transact(
         users.confirm_by_link, token_hash, user.username, session.id, call.now
     )
-    return pages.redirect(_return(call))
+    return pages.redirect(return_paths.requested(call))
 
 
 @routes.post("/logout", allow=ANYONE)

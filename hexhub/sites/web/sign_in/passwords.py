@@ -14,7 +14,7 @@ from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.shared import account_emails
-from hexhub.sites.web.common import browser_sessions, pages
+from hexhub.sites.web.common import browser_sessions, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, form_text
 from hexhub.sites.web.sign_in import login
 
@@ -74,14 +74,17 @@ async def change(call: Call) -> StreamResponse:
         response = pages.page("sign_in/password_done.html", username=user.username, url=hub.url)
         browser_sessions.clear_session_cookie(call, response)
         return response
-    return await login.continue_sign_in(call, user.username, login.HOME, call.now)
+    back = return_paths.remembered(call)
+    signed_in = await login.continue_sign_in(call, user.username, back, call.now)
+    return_paths.forget(call, signed_in)
+    return signed_in
 
 
 @reset_routes.get("/password/reset", allow=ANYONE)
 async def show_reset_form(call: Call) -> StreamResponse:
     """Show the password reset form."""
     if not call.hub.password_sign_in:
-        return pages.redirect("/login")
+        return pages.redirect(return_paths.sign_in_url(call))
     return _reset_page(call, sent=False)
 
 
@@ -90,6 +93,7 @@ def _reset_page(call: Call, *, sent: bool, wrong: str | None = None, status: int
         "sign_in/password_reset.html",
         status=status,
         sent=sent,
+        back=return_paths.requested(call),
         wrong=wrong,
         sends_email=call.hub.sender.enabled,
     )
@@ -102,7 +106,9 @@ async def send_reset_link(call: Call) -> StreamResponse:
         await account_emails.reset_password(call, form_text(call, "username"))
     except TooManyRequests as error:
         return _reset_page(call, sent=False, wrong=str(error), status=429)
-    return _reset_page(call, sent=True)
+    response = _reset_page(call, sent=True)
+    return_paths.remember(call, response)
+    return response
 
 
 @reset_routes.post("/login/link", allow=ANYONE)
@@ -113,4 +119,4 @@ async def sign_in(call: Call) -> StreamResponse:
     username = await call.hub.store.transact(
         users.use_link, _token_hash(call), "password", call.now
     )
-    return await login.continue_sign_in(call, username, "/dashboard", call.now)
+    return await login.continue_sign_in(call, username, return_paths.HOME, call.now)

@@ -10,7 +10,7 @@ from hexhub.errors import Errors, Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.shared import account_emails
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import pages, return_paths
 from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, form_secret, form_text
 from hexhub.sites.web.sign_in.login import start_session
 
@@ -27,6 +27,7 @@ def _form(call: Call, errors: Errors, status: int = 200) -> Response:
         "sign_in/signup.html",
         status=status,
         errors=errors,
+        back=return_paths.requested(call),
         username=form_text(call, "username"),
         email=form_text(call, "email"),
     )
