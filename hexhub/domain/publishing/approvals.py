@@ -237,6 +237,15 @@ def approval_problem(view: View, actor: Actor, row: StagedRelease) -> str | None
     return _independence_problem(view, actor, row)
 
 
+def rejection_problem(view: View, actor: Actor, row: StagedRelease) -> str | None:
+    """The reason why the actor cannot reject a release, or None."""
+    if actor.user is None:
+        return BY_A_PERSON
+    if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
+        return "only full owners and organization administrators can reject releases"
+    return None
+
+
 def _independence_problem(view: View, actor: Actor, row: StagedRelease) -> str | None:
     """The creator of a colleague's key may know its secret, so every accountable user counts."""
     logins = (row.started_by, row.docs_provenance.started_by if row.docs_provenance else None)
@@ -376,11 +385,8 @@ def reject(
 ) -> None:
     """Delete a staged release and notify its submitter. Raises NotFound, Forbidden, Invalid."""
     row = find(tx, repository, name, version)
-    if not origin.operator:
-        if origin.actor.user is None:
-            raise Forbidden(BY_A_PERSON)
-        if not permissions.is_owner(tx, origin.actor, repository, name, "full"):
-            raise Forbidden("only full owners and organization administrators can reject releases")
+    if not origin.operator and (refusal := rejection_problem(tx, origin.actor, row)):
+        raise Forbidden(refusal)
     problem = validation.text(reason)
     if problem is None and len(str(reason)) > REASON_LENGTH_MAX:
         problem = f"should be at most {REASON_LENGTH_MAX} character(s)"

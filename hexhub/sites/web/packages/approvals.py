@@ -86,6 +86,7 @@ async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
     with hub.store.view() as view:
         before = _before(view, row)
         problem = approvals.approval_problem(view, call.actor, row)
+        may_reject = approvals.rejection_problem(view, call.actor, row) is None
         package = view.get(Package, row.repository, row.package)
         starters = ci_starters.of_release(view, row)
     show_docs = row.docs_only or call.query.get("show") == "docs"
@@ -98,6 +99,7 @@ async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
         row=row,
         before=before,
         problem=problem,
+        may_reject=may_reject,
         starters=starters,
         wrong=wrong,
         metadata=metadata_changes.compare(package, before, row),

@@ -46,7 +46,8 @@ async def test_what_is_wrong_is_said_on_the_page(owner: Browser) -> None:
     answer = await owner.send(PAGE, f"{BASE}/retire", **form)
     assert answer.status == 422
     assert 'id="reason-wrong" role="alert"' in answer.text
-    last = await owner.send(PAGE, f"{BASE}/disown")
+    assert f"{BASE}/disown" not in [form.action for form in answer.forms()]
+    last = await owner.post(f"{BASE}/disown", answer.form("/logout").fields | {"who": "mara"})
     assert last.status == 422
     assert "A package needs an owner." in last.text
 
