@@ -47,8 +47,9 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "job attach": ("JOB_ID",),
     "job stop": ("JOB_ID",),
     "key create": (
-        "laptop --user mara --expires 90d",
-        "ci --org acme --permission repository:acme",
+        "laptop --user mara --preset publish --expires 90d",
+        "ci --org acme --preset fetch",
+        "docs --org acme --permission docs:acme",
     ),
     "key grant": ("ci docs:acme --org acme",),
     "key list": ("--org acme",),

@@ -9,6 +9,8 @@ import click
 from hexhub.cli.deleting import Consent, confirmation_options
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.formats import key_presets
+from hexhub.formats.key_presets import parse_permission
 
 UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
@@ -35,6 +37,21 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
 @owner_options[0]
 @owner_options[1]
 @click.option(
+    "--preset",
+    type=click.Choice(list(key_presets.LABELS)),
+    help="A set of permissions. "
+    + " ".join(f"{name}: {label}." for name, label in key_presets.LABELS.items())
+    + " --permission adds to it.",
+)
+@click.option("--project", metavar="[ORG/]NAME", help="The project of --preset project.")
+@click.option(
+    "--package",
+    "packages",
+    multiple=True,
+    metavar="[ORG/]NAME",
+    help="Limit --preset publish to this existing package. Repeatable.",
+)
+@click.option(
     "--permission",
     "permissions",
     multiple=True,
@@ -42,7 +59,8 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     help="api, api:read, api:write, package:NAME, repositories, repository:ORG, docs:ORG, "
     "project:ORG/NAME (upload a lock file), mcp (coding assistants), hub (hub configuration), "
     "admin and admin:read (remote administration), or "
-    "organization (administer the organization that owns the key). Repeatable. [default: api]",
+    "organization (administer the organization that owns the key). Repeatable. "
+    "[default: api, which cannot fetch private packages]",
 )
 @click.option("--expires", metavar="DURATION", help="Lifetime, such as 90d. Units: s, m, h, d, w.")
 @as_json
@@ -52,23 +70,41 @@ def key_create(
     name: str,
     user_name: str | None,
     org: str | None,
+    preset: str | None,
+    project: str | None,
+    packages: tuple[str, ...],
     permissions: tuple[str, ...],
     expires: str | None,
     as_json: bool,
 ) -> None:
     """Create an API key and print its secret."""
+    owner = _owner(user_name, org)
+    of_preset = _expand_preset(preset, org, project or "", packages)
+    wanted = [*of_preset, *(text for text in permissions if text not in of_preset)]
     body: dict[str, object] = {
         "name": name,
-        "permissions": [_permission(text) for text in permissions],
+        "permissions": [parse_permission(text) for text in wanted],
         "expires_s": _seconds(expires) if expires else None,
     }
-    value = options.request("POST", "/keys", body=body | _owner(user_name, org))
+    value = options.request("POST", "/keys", body=body | owner)
     show(value, as_json, value["secret"])
 
 
-def _permission(text: str) -> dict[str, str | None]:
-    domain, _, resource = text.partition(":")
-    return {"domain": domain, "resource": resource or None}
+def _expand_preset(
+    preset: str | None, org: str | None, project: str, packages: tuple[str, ...]
+) -> list[str]:
+    """Return the preset's permissions. Expanding it here also works with hubs of older releases."""
+    if (preset == key_presets.PROJECT) != bool(project):
+        raise click.UsageError("--preset project and --project NAME must be used together")
+    if packages and preset != key_presets.PUBLISH:
+        raise click.UsageError("--package requires --preset publish")
+    if preset is None:
+        return []
+    if org is None and preset not in key_presets.PERSONAL:
+        raise click.UsageError(
+            f"--preset {preset} requires --org; for a user, use --preset publish"
+        )
+    return key_presets.expand(preset, org and org.lower(), project=project, packages=packages)
 
 
 def _seconds(text: str) -> int:
@@ -120,7 +156,7 @@ def key_grant(
     Permissions are the same as for `key create`. The `organization` permission lets an
     organization key manage members, settings, policies, owners and other keys.
     """
-    body: dict[str, object] = {"permission": _permission(permission), "remove": remove}
+    body: dict[str, object] = {"permission": parse_permission(permission), "remove": remove}
     path = f"/keys/{quote_segment(name)}/permissions"
     value = options.request("POST", path, body=body | _owner(user_name, org))
     show(value, as_json, f"Permissions of {name}: {' '.join(value['key']['permissions'])}")

@@ -35,6 +35,7 @@ CATALOG = {
     "mix-publish-docs": Snippet(commands.mix_publish_docs),
     "mix-revert": Snippet(commands.mix_revert),
     "mix-retire": Snippet(commands.mix_retire),
+    "mix-owner": Snippet(commands.mix_owner),
     "mix-policy": Snippet(commands.mix_policy),
     "mix-replace-key": Snippet(commands.mix_replace_key),
     "mix-sign-in": Snippet(organizations.sign_in),
@@ -86,5 +87,5 @@ def render(name: str, target: Target) -> str:
     """The text of a snippet. The template of a project file never receives the API key."""
     snippet = CATALOG[name]
     if snippet.in_project:
-        target = replace(target, read_key=KEY_PLACEHOLDER)
+        target = replace(target, read_key=KEY_PLACEHOLDER, publish_key=KEY_PLACEHOLDER)
     return snippet.template(target).rstrip()

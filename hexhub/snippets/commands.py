@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from hexhub.formats.shell import quote_argument
 from hexhub.snippets.target import KEY_PLACEHOLDER, Target
 
@@ -9,7 +11,7 @@ INSTALL_HEX = "mix local.hex --force && mix local.rebar --force"
 
 
 def _with_api(target: Target, command: str) -> str:
-    return f"HEX_API_URL={target.url}/api HEX_API_KEY={KEY_PLACEHOLDER} {command}"
+    return f"HEX_API_URL={target.url}/api HEX_API_KEY={target.publish_key} {command}"
 
 
 def mix_task(target: Target, task: str) -> str:
@@ -84,6 +86,12 @@ def mix_retire(target: Target) -> str:
     return _with_api(target, mix_task(target, task))
 
 
+def mix_owner(target: Target) -> str:
+    """The command that adds a maintainer to the target package with mix."""
+    task = f"hex.owner add {quote_argument(target.package)} USERNAME --level maintainer"
+    return _with_api(target, mix_task(target, task))
+
+
 def mix_policy(target: Target) -> str:
     """The command that selects a dependency policy in mix."""
     return (
@@ -112,7 +120,7 @@ def gleam_publish(target: Target) -> str:
     hub = target.url + (" --hub-allow-http" if target.url.startswith("http:") else "")
     return (
         "gleam export hex-tarball && gleam docs build && \\\n"
-        f"HEXHUB_API_KEY={KEY_PLACEHOLDER} hexhub publish build/{target.package}-{target.version}.tar \\\n"
+        f"HEXHUB_API_KEY={target.publish_key} hexhub publish build/{target.package}-{target.version}.tar \\\n"
         f"  --hub {hub} --organization {quote_argument(target.repository)}"
         f" --docs build/dev/docs/{target.package}"
     )
@@ -178,7 +186,7 @@ def api_user(target: Target) -> str:
 
 def mcp_stdio(target: Target) -> str:
     """The command that starts the MCP server on standard input and output."""
-    return _with_api(target, "hexhub mcp")
+    return _with_api(replace(target, publish_key=KEY_PLACEHOLDER), "hexhub mcp")
 
 
 def organization_key(target: Target) -> str:

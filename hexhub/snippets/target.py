@@ -24,6 +24,7 @@ class Target:
     version: str = "1.0.0"
     policy: str = "POLICY"
     retired_fingerprints: tuple[str, ...] = ("OLD_FINGERPRINT",)
+    publish_key: str = KEY_PLACEHOLDER
 
     @property
     def private(self) -> bool:

@@ -1,4 +1,4 @@
-"""Helpers for API key forms: usage summaries and idempotent key creation."""
+"""Helpers for API key forms: presets, usage summaries and idempotent key creation."""
 
 from __future__ import annotations
 
@@ -9,15 +9,48 @@ from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
 from hexhub.domain.projects import projects
 from hexhub.errors import Invalid
+from hexhub.formats import key_presets
 from hexhub.http.call import Call
 from hexhub.schema import Key, KeyUse
+from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import ago, pluralize
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
     from datetime import datetime
 
     from cluster import View
+
+LIFETIMES = {"30": 30, "90": 90, "365": 365, "": None}
+"""The forms' expiry options, in days."""
+
+
+def preset_options(presets: Iterable[str]) -> list[tuple[str, str]]:
+    """Return the (value, label) options of a form's preset selector."""
+    return [(preset, key_presets.LABELS[preset]) for preset in presets]
+
+
+def preset_permissions(
+    call: Call, preset: str, organization: str | None
+) -> list[dict[str, str | None]]:
+    """Return the permissions of a preset, with the form's project or packages. Raises Invalid.
+
+    A form hides the fields of the other presets, but browsers still submit them.
+    """
+    if preset == key_presets.PROJECT:
+        organization = organization or form_text(call, "project_organization")
+        project = project_name(organization, form_text(call, "project"))
+        wanted = key_presets.expand(preset, organization, project=project)
+    else:
+        wanted = key_presets.expand(preset, organization, packages=selected_packages(call))
+    return [key_presets.parse_permission(text) for text in wanted]
+
+
+def selected_packages(call: Call) -> list[str]:
+    """Return the packages that are checked, and those listed in the `packages` field."""
+    checked = [name.removeprefix("package:") for name in call.body if name.startswith("package:")]
+    listed = form_text(call, "packages").replace(",", " ").split()
+    return list(dict.fromkeys([*checked, *listed]))
 
 
 def usage_summary(view: View, owner: str, now: datetime) -> str:
@@ -57,7 +90,6 @@ def idempotent_secret(call: Call) -> tuple[str, Key | None]:
     return secret, key
 
 
-def project_permission(organization: str, project: str) -> dict[str, str]:
-    """The permission to upload one project's lock files. Raises Invalid."""
-    name = projects.project_name(project.lower().removeprefix(f"{organization}/"))
-    return {"domain": "project", "resource": f"{organization}/{name}"}
+def project_name(organization: str, given: str) -> str:
+    """Validate a project name, which may start with its organization. Raises Invalid."""
+    return projects.project_name(given.lower().removeprefix(f"{organization}/"))

@@ -84,7 +84,12 @@ def tools(target: Target, gleam_entries: str | None = None) -> dict[str, list[St
 
     publish = f"Publish to {target.repository}" if target.private else "Publish publicly"
     trusted = f"{publish} without a stored secret"
-    publish_note = "Replace KEY with an API key that has write permission."
+    has_key = target.publish_key != snippets.KEY_PLACEHOLDER
+    publish_note = (
+        "The command contains your new API key."
+        if has_key
+        else "Replace KEY with an API key that has write permission."
+    )
     if not target.private:
         publish_note += " Everyone who can read this hub can download the source code."
     secret_note = with_key("Store an API key that can fetch packages as the secret HUB_KEY.")

@@ -2,74 +2,110 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 from itertools import islice
+from urllib.parse import urlencode
 
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.auth import keys
-from hexhub.errors import NotFound
+from hexhub.errors import Invalid, NotFound
+from hexhub.formats import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Membership, Release
 from hexhub.sites.shared import git_releases, visibility
-from hexhub.sites.web.common import api_key_forms, pages, setup_snippets
+from hexhub.sites.web.common import api_key_forms, form_errors, form_state, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     form_pipeline,
+    form_text,
     require_session,
 )
-from hexhub.snippets import KEY_PLACEHOLDER
+from hexhub.snippets import Target
 
 routes = Routes(form_pipeline)
 
 KEY_LIFETIME = timedelta(days=365)
+PUBLISH_KEY_LIFETIME = timedelta(days=30)
 ORGANIZATION_PLACEHOLDER = "ORGANIZATION"
 """Shown to users without an organization, so that a pasted command never publishes publicly."""
 CHOICES_MAX = 30
 """The number of organizations in the selector. The organization list links to the rest."""
 
 
+@dataclass(frozen=True, slots=True)
+class GeneratedKey:
+    """A key that the page shows once."""
+
+    name: str
+    secret: str
+    preset: str
+    expires_at: datetime | None
+
+
 @routes.get("/setup", allow=pages.READER)
 async def show(call: Call) -> StreamResponse:
     """Show the snippets with a placeholder for the API key."""
     repository = _repository(call)
-    return await _page(call, repository, await _gleam_release(call, repository), KEY_PLACEHOLDER)
+    return await _page(call, repository, await _gleam_release(call, repository))
 
 
 @routes.get("/setup/key", allow=RECENTLY_AUTHENTICATED)
 async def return_to_setup(call: Call) -> StreamResponse:
     """Redirect to the setup page after reauthentication. The user must resubmit the form."""
-    return pages.redirect("/setup")
+    repository = form_state.values_for(call, "/setup/key")["repository"]
+    query = f"?{urlencode({'repository': repository})}" if repository else ""
+    return pages.redirect(f"/setup{query}")
 
 
 @routes.post("/setup/key", allow=RECENTLY_AUTHENTICATED)
 async def generate_key(call: Call) -> StreamResponse:
     """Generate an API key and show it once, embedded in the snippets."""
-    hub, repository = call.hub, _repository(call)
+    repository = _repository(call)
     release = await _gleam_release(call, repository)
+    try:
+        made = await _create_key(call, repository)
+    except Invalid as error:
+        errors = form_errors.field_messages(error.errors, name="preset", resource="preset")
+        return await _page(call, repository, release, errors=errors)
+    return await _page(call, repository, release, made)
+
+
+async def _create_key(call: Call, repository: str) -> GeneratedKey:
+    hub, preset = call.hub, form_text(call, "preset") or key_presets.FETCH
     secret, key = api_key_forms.idempotent_secret(call)
-    if key is not None:
-        return await _page(call, repository, release, secret, made=key.name)
-    user, _ = require_session(call)
-    name = f"setup {call.now:%Y-%m-%d %H:%M:%S}"
-    permission = (
-        {"domain": "repositories", "resource": None}
-        if repository == PUBLIC
-        else {"domain": "repository", "resource": repository}
-    )
-    await hub.store.transact(
-        keys.create,
-        call.origin,
-        f"user:{user.username}",
-        name,
-        [permission],
-        call.now + KEY_LIFETIME,
-        hub.secret_hash(secret),
-        call.now,
-    )
-    return await _page(call, repository, release, secret, made=name)
+    if key is None:
+        organization = None if repository == PUBLIC else repository
+        key = await hub.store.transact(
+            keys.create,
+            call.origin,
+            f"user:{require_session(call)[0].username}",
+            f"setup {call.now:%Y-%m-%d %H:%M:%S}",
+            api_key_forms.preset_permissions(call, preset, organization),
+            call.now + (PUBLISH_KEY_LIFETIME if preset == key_presets.PUBLISH else KEY_LIFETIME),
+            hub.secret_hash(secret),
+            call.now,
+        )
+    return GeneratedKey(key.name, secret, preset, key.revoke_at)
+
+
+def _presets(hub: Hub, repository: str) -> tuple[str, ...]:
+    """Return the presets that have a use in the repository's snippets."""
+    if repository != PUBLIC:
+        return key_presets.PERSONAL
+    return (key_presets.FETCH, key_presets.PUBLISH) if is_closed(hub) else (key_presets.PUBLISH,)
+
+
+def _target(hub: Hub, repository: str, key: GeneratedKey | None) -> Target:
+    """Return the snippets' values, with the key wherever its permissions are sufficient."""
+    if key is None or key.preset == key_presets.PROJECT:
+        return setup_snippets.target_of(hub, repository)
+    target = setup_snippets.target_of(hub, repository, key.secret)
+    return replace(target, publish_key=key.secret) if key.preset == key_presets.PUBLISH else target
 
 
 def default_organization(call: Call) -> str | None:
@@ -106,7 +142,11 @@ async def _gleam_release(call: Call, repository: str) -> Release | None:
 
 
 async def _page(
-    call: Call, repository: str, release: Release | None, secret: str, made: str | None = None
+    call: Call,
+    repository: str,
+    release: Release | None,
+    made: GeneratedKey | None = None,
+    errors: Mapping[str, str] = form_errors.NONE,
 ) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
@@ -118,14 +158,14 @@ async def _page(
     entries = await git_releases.gleam_dependencies(call, release) if release else None
     return pages.page(
         "guides/setup.html",
+        status=422 if errors else 200,
         repository=repository,
         repositories=choices,
         more=len(found) > CHOICES_MAX,
-        tools=setup_snippets.tools(
-            setup_snippets.target_of(hub, repository, secret), entries
-        ).items(),
+        tools=setup_snippets.tools(_target(hub, repository, made), entries).items(),
         release=release,
-        closed=is_closed(hub),
+        presets=api_key_forms.preset_options(_presets(hub, repository)),
+        errors=errors,
         upstream=hub.mirror is not None,
         transparent=setup_snippets.snippet("mirror", hub) if is_mirror_open(hub) else "",
         made=made,

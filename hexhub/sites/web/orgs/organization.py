@@ -18,11 +18,13 @@ from hexhub.domain.accounts.organization_keys import ADMINISTERS
 from hexhub.domain.auth import keys
 from hexhub.domain.rules import policies
 from hexhub.errors import Forbidden, Invalid, NotFound
+from hexhub.formats import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
 from hexhub.search import Query
 from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages
+from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -37,7 +39,12 @@ routes = Routes(form_pipeline)
 
 TABS = ("packages", "members", "keys", "policies", "audit")
 ROLES = ("read", "write", "admin")
-LIFETIMES = ("", "30", "90", "365")
+PRESET_OF_MAY = {
+    "write": key_presets.PUBLISH,
+    "project": key_presets.PROJECT,
+    "admin": key_presets.ORG_ADMIN,
+}
+"""The key form's `may` field predates `preset`. Any other value of it means `fetch`."""
 ADMINISTRATION = {"domain": ADMINISTERS}
 """The key permission to administer the organization that owns the key."""
 
@@ -148,6 +155,8 @@ async def _page(
             part = [each | {"use": view.get(KeyUse, each["key"].lookup)} for each in part]
         known = policies.all_of(view, found.name)
         manages = chosen == "members" and head["role"] == "admin"
+        own = view.get(Membership, found.name, call.actor.name or "") if manages else None
+        only_admin = own is not None and organizations.is_only_administrator(view, own)
         expected = pending_members.all_of(view, found.name) if manages else []
         invited = invitations.pending(view, found.name, call.now) if manages else []
     scope = ("organization", found.name)
@@ -159,12 +168,14 @@ async def _page(
         tab=chosen,
         roles=ROLES,
         by_groups=by_groups,
+        only_admin=only_admin,
         expected=expected,
         invited=invited,
         part=part,
         pager_of=pager,
         records=records,
         lifetimes=LIFETIMES,
+        presets=api_key_forms.preset_options(key_presets.LABELS),
         wrong=wrong,
         errors=errors,
         once=hub.new_token(),
@@ -277,16 +288,8 @@ async def create_key(call: Call) -> StreamResponse:
     days = form_text(call, "days")
     if days not in LIFETIMES:
         return await _page(call, tab="keys", wrong="Choose an expiry from the list.", status=422)
-    wanted = [{"domain": "repository", "resource": found.name}]
-    if form_text(call, "may") in ("write", "admin"):
-        wanted = [{"domain": "api", "resource": "write"}, *wanted]
-    if form_text(call, "may") == "admin":
-        wanted.append(ADMINISTRATION)
     try:
-        if form_text(call, "may") == "project":
-            wanted = [api_key_forms.project_permission(found.name, form_text(call, "project"))]
-        elif form_text(call, "project"):
-            raise Invalid({"project": "applies only to the permission to upload lock files"})
+        wanted = _key_permissions(call, found.name)
         secret, key = api_key_forms.idempotent_secret(call)
         if key is None:
             made = await hub.store.transact(
@@ -301,9 +304,19 @@ async def create_key(call: Call) -> StreamResponse:
             )
             key = made
     except Invalid as error:
-        errors = form_errors.field_messages(error.errors, name="key")
+        errors = form_errors.field_messages(error.errors, name="key", resource="packages")
         return await _page(call, tab="keys", errors=errors, status=422)
     return await _page(call, tab="keys", made={"name": key.name, "secret": secret})
+
+
+def _key_permissions(call: Call, organization: str) -> list[dict[str, str | None]]:
+    """Return the permissions that the key form selects. Raises Invalid."""
+    preset = form_text(call, "preset")
+    if not preset:
+        preset = PRESET_OF_MAY.get(form_text(call, "may"), key_presets.FETCH)
+        if preset != key_presets.PROJECT and form_text(call, "project"):
+            raise Invalid({"project": "applies only to the permission to upload lock files"})
+    return api_key_forms.preset_permissions(call, preset, organization)
 
 
 @routes.post("/orgs/{name}/keys/revoke", allow=RECENTLY_AUTHENTICATED)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from itertools import islice
+from typing import TYPE_CHECKING
 
 from aiohttp.web import StreamResponse
 
@@ -10,10 +12,12 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import permissions, scopes
 from hexhub.domain.auth import keys, oauth_clients, tokens
 from hexhub.errors import Errors, Invalid
+from hexhub.formats import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import KeyUse, Membership, Token
-from hexhub.sites.web.common import api_key_forms, pages
+from hexhub.schema import KeyUse, Membership, Owner, Token
+from hexhub.sites.web.common import api_key_forms, form_errors, pages
+from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -23,10 +27,16 @@ from hexhub.sites.web.common.form_pipelines import (
 )
 from hexhub.sites.web.common.paging import paginate
 
+if TYPE_CHECKING:
+    from cluster import View
+    from hexhub.domain.core.actors import Actor
+
 routes = Routes(form_pipeline)
 
-LIFETIMES = {"": None, "30": 30, "90": 90, "365": 365}
-"""The form's expiry options, in days."""
+CUSTOM = "custom"
+"""The form's alternative to a preset. A submission without a preset is also custom."""
+PACKAGES_LISTED_MAX = 30
+"""The number of owned packages that get a checkbox. Others are entered by name."""
 
 
 @routes.get("/dashboard/keys", allow=SIGNED_IN)
@@ -51,6 +61,8 @@ async def _page(
             {"token": token, "key": key, "client": oauth_clients.get_client(view, token.client)}
             for token, key in valid
         ]
+        packages = _owned_packages(view, call.actor)
+    presets = [each for each in key_presets.PERSONAL if memberships or each != key_presets.PROJECT]
     return await pages.long_page(
         "user/dashboard_keys.html",
         status=status,
@@ -59,12 +71,23 @@ async def _page(
         exchanged=exchanged,
         repositories=[row.organization for row in memberships],
         lifetimes=LIFETIMES,
-        errors=errors,
+        presets=[*api_key_forms.preset_options(presets), (CUSTOM, "Custom permissions")],
+        packages=packages,
+        errors=form_errors.field_messages(errors, resource="permissions", domain="permissions"),
         made=made,
         may_set_up=user.admin,
         in_use=api_key_forms.format_usage(live, uses, call.now),
         once=call.hub.new_token(),
     )
+
+
+def _owned_packages(view: View, actor: Actor) -> list[str]:
+    """Return the first packages that the user owns, as `REPOSITORY/NAME`."""
+    return [
+        f"{row.repository}/{row.package}"
+        for row in islice(view.find(Owner, "user", actor.name or ""), PACKAGES_LISTED_MAX)
+        if permissions.is_owner(view, actor, row.repository, row.package, "maintainer")
+    ]
 
 
 @routes.post("/dashboard/keys", allow=RECENTLY_AUTHENTICATED)
@@ -95,6 +118,8 @@ async def create(call: Call) -> StreamResponse:
 
 def _permissions(call: Call) -> list[dict[str, str | None]]:
     """Return the selected permissions. Raises Invalid if there are none."""
+    if (preset := form_text(call, "preset")) not in ("", CUSTOM):
+        return api_key_forms.preset_permissions(call, preset, None)
     found: list[dict[str, str | None]] = []
     api = form_text(call, "api")
     if api == "all":
@@ -112,12 +137,13 @@ def _permissions(call: Call) -> list[dict[str, str | None]]:
     ]
     for field in call.body:
         domain, colon, name = field.partition(":")
-        if domain in ("repository", "docs", "package") and colon:
+        if domain in ("repository", "docs") and colon:
             found.append({"domain": domain, "resource": name})
-    if project := form_text(call, "project"):
-        found.append(
-            {**api_key_forms.project_permission(form_text(call, "project_organization"), project)}
-        )
+    found += [
+        {"domain": "package", "resource": name} for name in api_key_forms.selected_packages(call)
+    ]
+    if form_text(call, "project"):
+        found += api_key_forms.preset_permissions(call, key_presets.PROJECT, None)
     if not found:
         raise Invalid({"permissions": "choose at least one"})
     return found

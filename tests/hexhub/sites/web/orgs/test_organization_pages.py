@@ -89,7 +89,10 @@ async def test_a_member_leaves_without_asking_anybody(hub: TestHub, acme: Browse
 
 
 async def test_the_last_administrator_stays(acme: Browser) -> None:
-    kept = await acme.send("/orgs/acme?show=members", "/orgs/acme/members/mara", role="read")
+    page = await acme.get("/orgs/acme?show=members")
+    assert "/orgs/acme/members/mara" not in [form.action for form in page.forms()]
+    fields = page.form("/logout").fields | {"role": "read"}
+    kept = await acme.post("/orgs/acme/members/mara", fields)
     assert kept.status == 422
     assert 'role="alert"' in kept.text
 

@@ -1,0 +1,50 @@
+"""API key presets: named sets of permissions, shared by the web forms and the CLI.
+
+A preset is expanded before the key is created, so the hub stores and checks only permissions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hexhub.errors import Invalid
+
+FETCH, PUBLISH, PROJECT, ORG_ADMIN = "fetch", "publish", "project", "org-admin"
+LABELS = {
+    FETCH: "Fetch packages",
+    PUBLISH: "Fetch and publish packages",
+    PROJECT: "Upload lock files for one project",
+    ORG_ADMIN: "Fetch, publish and administer the organization",
+}
+PERSONAL = (FETCH, PUBLISH, PROJECT)
+"""A personal key needs no `org-admin`: with `api:write`, it has its user's roles."""
+
+
+def expand(
+    preset: str, organization: str | None, *, project: str = "", packages: Sequence[str] = ()
+) -> list[str]:
+    """Return a preset's permissions as `DOMAIN[:RESOURCE]`. Raises Invalid.
+
+    Without `organization`, the key fetches from all of its owner's organizations. `project`
+    applies to the `project` preset, and `packages` limits the `publish` preset.
+    """
+    if preset not in LABELS:
+        raise Invalid({"preset": f"choose one of {', '.join(LABELS)}"})
+    if preset == PROJECT:
+        return [f"project:{_qualify(project, organization)}"]
+    fetch = f"repository:{organization}" if organization else "repositories"
+    if preset == FETCH:
+        return [fetch]
+    if preset == PUBLISH and packages:
+        return [*(f"package:{_qualify(name, organization)}" for name in packages), fetch]
+    return ["api:write", fetch, *(["organization"] if preset == ORG_ADMIN else [])]
+
+
+def _qualify(name: str, organization: str | None) -> str:
+    return f"{organization}/{name}" if organization and "/" not in name else name
+
+
+def parse_permission(text: str) -> dict[str, str | None]:
+    """Convert `DOMAIN[:RESOURCE]` to the object that the API accepts."""
+    domain, _, resource = text.partition(":")
+    return {"domain": domain, "resource": resource or None}

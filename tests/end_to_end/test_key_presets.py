@@ -1,0 +1,47 @@
+"""With real mix, the `fetch` preset only fetches, and the `publish` preset also publishes."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.end_to_end.mix import Mix, write_project
+
+pytestmark = [pytest.mark.release, pytest.mark.mix]
+
+
+@pytest.mark.parametrize(
+    ("org", "owner"),
+    [("acme", ("--org", "acme")), ("forge", ("--user", "mara"))],
+    ids=["org", "user"],
+)
+def test_presets_fetch_and_publish(node, mara, tmp_path, org, owner):
+    node.create_organization(org, "mara")
+    mix = Mix(tmp_path / "home", {"HEX_API_URL": f"{node.url}/api"})
+
+    def create_key(*options):
+        return node.command("key", "create", "ci", *owner, "--preset", *options)
+
+    def publish(key, version):
+        project = write_project(tmp_path / version, "ledger", version)
+        arguments = ("hex.publish", "package", "--organization", org, "--yes")
+        return mix.extended({"HEX_API_KEY": key}).try_run(project, *arguments)
+
+    def versions():
+        package = node.request("GET", f"/api/repos/{org}/packages/ledger", key=mara).json()
+        return sorted(release["version"] for release in package["releases"])
+
+    fetch_key, publish_key = create_key("fetch"), create_key("publish")
+    assert publish(publish_key, "1.0.0").code == 0
+    package_key = create_key("publish", "--package", f"{org}/ledger")
+    assert publish(package_key, "1.1.0").code == 0
+    assert "key not authorized" in publish(fetch_key, "1.2.0").text
+    assert versions() == ["1.0.0", "1.1.0"]
+
+    for name, key in (("fetcher", fetch_key), ("publisher", publish_key)):
+        developer = Mix(tmp_path / name / "home", {"HEX_API_URL": f"{node.url}/api"})
+        deps = f'[{{:ledger, "~> 1.0", repo: "{org}"}}]'
+        project = write_project(tmp_path / name, "shop", "0.1.0", deps)
+        trust = ("--fetch-public-key", node.fingerprint(), "--auth-key", key)
+        developer.run(project, "hex.repo", "add", org, f"{node.url}/repos/{org}", *trust)
+        developer.run(project, "deps.get")
+        assert "ledger 1.1.0" in (project / "deps/ledger/lib/ledger.ex").read_text()

@@ -1,0 +1,147 @@
+"""The key forms and `hexhub key create` offer the same presets, with the same permissions."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+
+import pytest
+
+from hexhub.formats import key_presets
+from hexhub.schema import Key
+from tests.hexhub.browser import Browser
+from tests.hexhub.cli.commands import operated
+from tests.support.packages import tarball
+
+PASSWORD = "correct horse battery"
+PERSONAL = ("/dashboard/keys", "/dashboard/keys")
+ORGANIZATION = ("/orgs/acme?show=keys", "/orgs/acme/keys")
+SETUP = ("/setup?repository=acme", "/setup/key")
+
+
+@pytest.fixture
+async def node(tmp_path):
+    async with operated(tmp_path) as running:
+        mara = await running.hub.user("mara", password=PASSWORD)
+        await running.hub.organization("acme", mara)
+        await mara.publish(tarball("lantern", "1.0.0", {"README.md": b"x"}))
+        await mara.publish(tarball("ledger", "1.0.0", {"README.md": b"x"}), repository="acme")
+        yield running
+
+
+@pytest.fixture
+async def browser(node):
+    browser = Browser(node.hub)
+    await browser.sign_in("mara", PASSWORD)
+    return browser
+
+
+def key_in(node, text: str) -> Key:
+    """Return the key whose secret a page or command printed."""
+    hub = node.hub.hub
+    with hub.store.view() as view:
+        secrets = set(re.findall(r"\b[0-9a-f]{32}\b", text))
+        (key,) = filter(None, (view.get(Key, hub.secret_hash(each)[:32]) for each in secrets))
+    return key
+
+
+def granted(node, text: str) -> str:
+    given = key_in(node, text).permissions
+    return " ".join(":".join(filter(None, (each.domain, each.resource))) for each in given)
+
+
+def select(text: str, name: str) -> str:
+    return re.search(rf'<select\s+name="{name}".*?</select>', text, re.DOTALL)[0]
+
+
+async def test_every_entry_grants_the_same_permissions(node, browser):
+    owners = {
+        "repositories": (["--user", "mara"], [PERSONAL]),
+        "repository:acme": (["--org", "acme"], [ORGANIZATION, SETUP]),
+    }
+    for fetch, (owner, forms) in owners.items():
+        for preset, options, expected in (
+            ("fetch", [], fetch),
+            ("publish", [], f"api:write {fetch}"),
+            ("project", ["--project", "acme/shop"], "project:acme/shop"),
+        ):
+            output = await node("key", "create", "ci", *owner, "--preset", preset, *options)
+            assert granted(node, output.out) == expected
+            # A browser also submits the fields that the selected preset hides.
+            fields = {"project": "shop", "project_organization": "acme", "api": "write"}
+            for form in forms:
+                page = await browser.send(*form, name="ci", key="ci", preset=preset, **fields)
+                assert granted(node, page.text) == expected, form
+    output = await node("key", "create", "ci", "--org", "acme", "--preset", "org-admin")
+    page = await browser.send(*ORGANIZATION, key="ci", preset="org-admin")
+    for text in (output.out, page.text):
+        assert granted(node, text) == "api:write repository:acme organization:acme"
+
+
+async def test_the_forms_list_the_presets_and_preselect_an_expiry(browser):
+    for (address, _), presets, days in (
+        (PERSONAL, [*key_presets.PERSONAL, "custom"], "30"),
+        (ORGANIZATION, list(key_presets.LABELS), ""),
+        (SETUP, list(key_presets.PERSONAL), None),
+    ):
+        text = (await browser.get(address)).text
+        assert re.findall(r'value="([^"]*)"', select(text, "preset")) == presets
+        if days is not None:
+            assert re.findall(r'value="(\d*)"\s+selected', select(text, "days")) == [days]
+
+
+async def test_a_key_can_be_limited_to_packages(node, browser):
+    both = "package:hexpm/lantern package:acme/ledger"
+    assert 'name="package:hexpm/lantern"' in (await browser.get("/dashboard/keys")).text
+    fields = {"name": "ci", "package__hexpm/lantern": "on", "packages": "acme/ledger,"}
+    for preset, expected in (("publish", f"{both} repositories"), ("custom", both)):
+        page = await browser.send(*PERSONAL, preset=preset, **fields)
+        assert granted(node, page.text) == expected
+    page = await browser.send(*ORGANIZATION, key="ci", preset="publish", packages="ledger")
+    options = ("--org", "acme", "--preset", "publish", "--package", "ledger")
+    for text in (page.text, (await node("key", "create", "ci", *options)).out):
+        assert granted(node, text) == "package:acme/ledger repository:acme"
+
+
+async def test_requests_without_a_preset_behave_as_before(node, browser):
+    page = await browser.send(*PERSONAL, name="ci", api="read")
+    assert (granted(node, page.text), key_in(node, page.text).revoke_at) == ("api:read", None)
+    for form in (ORGANIZATION, SETUP):
+        assert granted(node, (await browser.send(*form, key="ci")).text) == "repository:acme"
+    assert granted(node, (await node("key", "create", "ci", "--user", "mara")).out) == "api"
+
+
+async def test_setup_puts_a_key_only_into_the_commands_that_it_permits(node, browser):
+    for preset, days, fetches, publishes in (
+        ("fetch", 365, True, False),
+        ("publish", 30, True, True),
+        ("project", 365, False, False),
+    ):
+        text = (await browser.send(*SETUP, preset=preset, project="shop")).text
+        key, plain = key_in(node, text), re.sub(r"<[^>]*>", "", text)
+        assert key.revoke_at - key.created_at == timedelta(days=days)
+        assert bool(re.search(r"--auth-key [0-9a-f]{32}", plain)) == fetches
+        assert bool(re.search(r"HEX_API_KEY=[0-9a-f]{32} mix hex.publish", plain)) == publishes
+        assert "HEX_API_KEY=KEY hexhub mcp" in plain
+
+
+async def test_invalid_input_is_explained(node, browser):
+    for form, fields, message in (
+        (PERSONAL, {"preset": "root"}, "Choose one of fetch, publish"),
+        (PERSONAL, {"preset": "org-admin"}, "Invalid resource"),
+        (PERSONAL, {"preset": "publish", "packages": "other"}, "access to this package"),
+        (ORGANIZATION, {"preset": "publish", "packages": "other"}, "access to this package"),
+        (ORGANIZATION, {"preset": "project"}, "Use letters, digits"),
+        (SETUP, {"preset": "project"}, "Use letters, digits"),
+        (SETUP, {"preset": "org-admin"}, "Invalid resource"),
+    ):
+        page = await browser.send(*form, name="ci", key="ci", **fields)
+        assert (page.status, message in page.text) == (422, True), (form, fields)
+    for options, message in (
+        (["--preset", "org-admin"], "requires --org"),
+        (["--preset", "project"], "must be used together"),
+        (["--project", "acme/shop"], "must be used together"),
+        (["--preset", "fetch", "--package", "lantern"], "requires --preset publish"),
+    ):
+        output = await node("key", "create", "ci", "--user", "mara", *options)
+        assert (output.code, message in output.err) == (2, True), options
