@@ -2,12 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
+from pathlib import Path
 from urllib.parse import quote
 
 import pytest
+import yaml
 
-from hexhub.sites.web.guides import manual_search
+from hexhub.config.settings import declared
+from hexhub.errors import Unavailable
+from hexhub.sites.web.guides import manual, manual_search
+from hexhub.sites.web.guides.manual_search import vocabulary
+from hexhub.sites.web.guides.manual_search.index import Index, split_words
+from hexhub.sites.web.guides.manual_search.query import SYNONYM_WORDS_MAX, WORDS_MAX
+from hexhub.sites.web.guides.manual_search.ranking import RESULTS_MAX
 from tests.hexhub.browser import Browser
+
+QUESTIONS = Path(__file__).with_name("manual_search_questions.yaml")
+MISSED_SHARE_MAX = 0.1
 
 SEARCH_TERMS = (
     *("SSO", "Helm", "Kubernetes", "high availability", "rate limit", "reverse proxy", "GitOps"),
@@ -40,3 +52,133 @@ async def test_search_links_to_sections_and_escapes_the_query(hub):
         response = await browser.get(f"/help?q={quote(query)}")
         assert response.status == 200
         assert "<blink>" not in response.text
+
+
+def page_of(hit):
+    return hit.ref.removeprefix("/help/manual/").partition("#")[0]
+
+
+async def top_pages(query):
+    return [page_of(hit) for hit in (await manual_search.search(query))[:3]]
+
+
+async def test_questions_find_their_page_among_the_first_three():
+    questions = yaml.safe_load(QUESTIONS.read_text())
+    assert {page for pages in questions.values() for page in pages} <= await page_names()
+    missed = {
+        question: found
+        for question, pages in questions.items()
+        if not set(found := await top_pages(question)) & set(pages)
+    }
+    assert len(missed) <= len(questions) * MISSED_SHARE_MAX, missed
+
+
+async def page_names():
+    return set(await manual.run(manual.pages))
+
+
+async def test_vocabulary_names_only_existing_pages():
+    content = vocabulary.load()
+    assert {*content.topics, *content.page_weights} - await page_names() == set()
+
+
+def test_vocabulary_has_only_terms_that_can_match():
+    content = vocabulary.load()
+    for targets, terms in content.synonyms:
+        assert all(map(split_words, targets)), targets
+        assert all(0 < len(split_words(term)) <= SYNONYM_WORDS_MAX for term in terms), terms
+    for page, topics in content.topics.items():
+        assert all(map(split_words, topics)), page
+
+
+@pytest.mark.parametrize(
+    ("query", "page"),
+    [
+        ("rotating signing keys", "operations/signing-key-rotation"),
+        ("MFA", "accounts"),
+        ("Azure AD", "sso"),
+        ("kuberentes", "operations/kubernetes"),
+        ("kubern", "operations/kubernetes"),
+        ("argocd", "operations/kubernetes"),
+        ("rétention", "retention"),
+    ],
+)
+async def test_word_forms_synonyms_and_misspellings_match(query, page):
+    assert page in await top_pages(query)
+
+
+async def test_an_error_is_found_at_the_end_of_long_output():
+    progress = "".join(f"* Getting library{number} 1.{number}.0\n" for number in range(60))
+    error = (
+        "fatal: could not read Username for 'https://hub.example.org': terminal prompts disabled"
+    )
+    hits = await manual_search.search(progress + error)
+    assert "/help/manual/gleam#troubleshooting" in [hit.ref for hit in hits[:3]]
+
+
+async def test_each_page_is_listed_once_and_task_pages_precede_the_reference():
+    pages = [page_of(hit) for hit in await manual_search.search("drain a node")]
+    assert len(pages) == len(set(pages))
+    assert pages[0] == "operations/cluster"
+
+
+async def test_an_excerpt_marks_the_matches():
+    hit, *_ = await manual_search.search("CycloneDX")
+    assert {piece.lower() for piece in hit.excerpt[1::2]} == {"cyclonedx"}
+
+
+async def test_every_setting_finds_its_definition():
+    for name, about in declared().items():
+        variable = about.variable_name(name)
+        hits = (await manual_search.search(variable))[:2]
+        (hit,) = [hit for hit in hits if page_of(hit) == "configuration"]
+        assert variable in hit.excerpt[1].split(", ")
+
+
+@pytest.mark.parametrize(
+    ("query", "anchor"),
+    [
+        ("hexhub cluster drain --node hub2", "cluster-drain"),
+        ("org member add", "org-member-add"),
+        ("hexhub doctor", "doctor"),
+        ("upstream_enabled = false", "upstream-mirror"),
+        ("What does HEXHUB_PORT do?", "server"),
+    ],
+)
+async def test_a_command_or_setting_finds_its_reference(query, anchor):
+    hits = await manual_search.search(query)
+    assert anchor in [hit.ref.partition("#")[2] for hit in hits[:2]]
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        'sso" OR "',
+        "heading: sso*",
+        "NEAR(a b",
+        "^{-+",
+        "\0\1",
+        "\ud800",
+        "İ ß ﬁ 備份",
+        "how to",
+        "",
+    ],
+    ids=ascii,
+)
+async def test_any_text_is_a_valid_query(query):
+    assert len(await manual_search.search(query)) <= RESULTS_MAX
+
+
+async def test_a_long_query_makes_a_bounded_number_of_lookups(monkeypatch):
+    lookups = []
+    monkeypatch.setattr(Index, "score_sections", lambda _, phrase: lookups.append(phrase) or {})
+    await manual_search.search(" ".join(f"w{number}" for number in range(100_000)))
+    assert 0 < len(lookups) <= 3 * WORDS_MAX
+
+
+async def test_searches_beyond_the_queue_limit_are_refused():
+    searches = [manual_search.search("sso") for _ in range(manual_search.PENDING_MAX + 1)]
+    *served, refused = await asyncio.gather(*searches, return_exceptions=True)
+    assert all(isinstance(hits, list) for hits in served)
+    assert isinstance(refused, Unavailable)
+    assert await manual_search.search("sso")

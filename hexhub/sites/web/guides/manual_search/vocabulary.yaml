@@ -1,0 +1,502 @@
+# The vocabulary of the manual's search. Separate terms with commas. Case, punctuation and regular
+# word forms are ignored, so `retire` also matches `Retired` and `retirement`.
+
+# Words that do not select a page. They still count inside a phrase or a quoted error message.
+stop_words: >-
+  a about actually after again all almost already also always am an and another any anybody anymore
+  anyone anything anywhere are aren as at be because been before being best between both but by came
+  can cannot cant come could couldn d did didn didnt do does doesn doesnt doing don done dont each
+  easiest easy either else equivalent even ever every everybody everyone everything exactly for from
+  get gets getting give go goes going got had handle happen happened happens has hasn have haven
+  having he hello help her here hi him his how however i if im in inside instead into is isn it its
+  itself ive just keep keeps kind know let lets like ll look looking m make makes making many may
+  maybe me mean means might mine more most much must my myself need needed needs no nor not nothing
+  now of off ok on once one only onto or other others ought our ours ourselves out over own people
+  please possible properly put quickest re really recommended right s said same say says see seem
+  seems she should shouldn similar simplest so some somebody somehow someone something somewhere
+  still stuff such support supported supports sure t take than thank thanks that the their them
+  then there these they thing things this those through to too tried try trying under until up us
+  use used uses using ve very via want wants was wasn way ways we well went were what whats when
+  whenever where whether which while who whole whose why will with within without won wont work
+  working works would wrong yet you your yours
+  acme foo hexhub
+
+# The manual's terms, then the terms that readers use for them. A query for a term on the right
+# also finds those on the left. A term on the right has at most four words.
+synonyms:
+  # Accounts and access
+  two-factor, 2FA: >-
+    2FA, two factor, 2 factor, MFA, multi factor, multifactor, TOTP, OTP code, authenticator,
+    one time password, second factor, two step, YubiKey, passkey, WebAuthn, FIDO, FIDO2,
+    security key, hardware key, lost phone, backup codes
+  sign in, login: log in, login, logon, log on, signin, sign in, log into, sign into, authenticate
+  sign out, logout: log out, logout, signout, sign out, log off
+  registration, signup: sign up, signup, self registration, register, self service, create account
+  authentication: auth, authn
+  SSO, single sign-on: >-
+    SSO, single sign on, single signon, OIDC, OpenID, IdP, identity provider, Auth0, Authentik,
+    Authelia, OneLogin, JumpCloud, Zitadel, Cognito, PingFederate, ADFS, social login, federated,
+    company login, corporate login, Google Workspace, G Suite, Google account, Google login
+  Entra ID: Azure AD, AzureAD, AAD, Azure Active Directory, Microsoft login, Office 365, O365
+  LDAP: Active Directory, OpenLDAP, FreeIPA, Kerberos
+  API key: >-
+    token, API token, access token, auth token, personal access token, PAT, deploy token,
+    deploy key, access key, auth key, apikey, bearer token, credential
+  organization key: >-
+    service account, robot account, bot account, bot user, machine user, machine account, CI key,
+    CI token, deploy token, deploy key, org key, org token, system account, automation token
+  permission, role: >-
+    rights, privilege, ACL, RBAC, access control, authorization, scope, access level, permission
+  read-only, fetch packages: read only, readonly, pull only, download only, fetch only
+  administrator, admin: admin, administrator, superuser, super user, root user, sysadmin
+  user, member: >-
+    colleague, coworker, teammate, team member, employee, staff, contractor, new hire,
+    engineer
+  account: user
+  owner, maintainer: owner, ownership, maintainer, collaborator, co owner, co maintainer
+  organization: org, organisation, team, tenant, namespace, workspace, department
+  invite, invitation: invite, invitation
+  forgot password, reset password: >-
+    forgot, forgotten, lost password, password recovery, can't log in, cannot log in, can't sign in
+  offboarding, departing: >-
+    left the company, leaves the company, leaver, quit, fired, ex employee, former employee,
+    resigned, off board, terminated, departure, left the team, leaves the team, someone leaves,
+    employee leaves, developer leaves, user leaves, no longer works, has left
+  suspend, disable: deactivate, ban user, block user, lock account, freeze
+  anonymous: >-
+    unauthenticated, guest, without logging in, without login, without an account, public access,
+    require login, require authentication, without authentication, without a key, logged out,
+    without signing in, logged in users, authenticated users, only employees, public internet,
+    no login
+  expire, expiry: expire, expiry, expiration, lifetime, TTL, time to live, validity
+  revoke, revocation: revoke, revocation, intest
+  leak, compromised: >-
+    leak, leakage, compromise, exposed, stolen, breach, hacked, accidentally committed,
+    accidentally pushed, incident, committed a token, committed a key, token was committed,
+    key was committed, pushed a token, pasted a token
+  rotate, replace: rotate, rollover, roll over, regenerate, renew, rekey
+  require, enforce: force, mandatory, mandate, enforce, compulsory
+  # Packages
+  package: library, lib, artifact, artefact, pkg, crate, gem
+  dependency, deps: dep, dependency
+  release: version
+  repository, repo: repo, repository, registry
+  private: internal, proprietary, in house, closed source
+  publish: push, upload, ship, publication
+  fetch: pull, download, consume
+  revert: >-
+    unpublish, un publish, yank, undo, take back, take down, withdraw, retract, by mistake,
+    wrong version, accidentally published, bad release, broken release, delete version,
+    delete release, delete a version, delete a release, remove a version, remove a release,
+    roll back a release, rollback release, pull a release, take it back, mistake, oops
+  retire: deprecate, yank, obsolete, end of life, EOL, discontinue, unretire, undeprecate, sunset
+  replace, overwrite: >-
+    overwrite, republish, re publish, reupload, re upload, redeploy, immutable, immutability,
+    same version
+  delete, remove: delete, remove, erase, purge, wipe, destroy, get rid of, drop, removal
+  prerelease, pre-release: >-
+    prerelease, pre release, release candidate, RC, beta, alpha, snapshot build, snapshot version,
+    nightly build, dev build
+  lock file, mix.lock: lockfile, lock file
+  documentation, docs: doc, documentation, HexDocs, ExDoc, ex doc
+  rebar3: rebar, Erlang
+  mix: Elixir
+  diff, compare: what changed between, changes between, changed between, difference between versions
+  statistics, counts: stats, analytics, how many downloads, popularity
+  search: find, look up, lookup, discover, browse
+  checksum: hash, digest, SHA256
+  tarball: tar, tgz, archive
+  CI: >-
+    pipeline, build server, runner, continuous integration, CI CD, CICD, Jenkins, CircleCI,
+    Buildkite, TeamCity, Travis, Bitbucket, Azure DevOps, Drone, Woodpecker, build agent
+  GitHub Actions: GHA, GH Actions
+  Forgejo: Gitea, Codeberg
+  # Mirror and supply chain
+  mirror: >-
+    pull through, pull thru, caching proxy, proxy cache, proxy repository, proxy repo,
+    remote repository, remote repo, uplink, proxy hex pm, cache hex pm, passthrough
+  merged repository: virtual repository, virtual repo, group repository, single URL, one URL
+  upstream, hex.pm: hexpm, hex pm, public registry, public hex
+  prefetch: pre warm, prewarm, warm, preload, pre load, pre fetch, prepopulate, pre populate, seed
+  air gap, offline: >-
+    air gap, airgap, airgapped, offline, no internet, without internet, disconnected network,
+    isolated network, sneakernet
+  outage, unavailable: is down, goes down, went down, are down, go down, unreachable
+  block, deny: >-
+    ban, blacklist, blocklist, denylist, block list, deny list, forbid, prohibit, disallow,
+    quarantine
+  allowlist, allow: whitelist, white list, allow list, allowlist, approved packages, vetted
+  exempt, override: exception, exclude, bypass, waive, waiver, whitelist
+  accept an advisory, exempt: ignore, suppress, false positive, dismiss, mute, silence
+  cooldown: >-
+    cool down, minimum age, min age, minimum release age, minimumReleaseAge, hold back, too new,
+    quarantine, waiting period, embargo, days old, age gate, newly published, newly released,
+    brand new, younger than, delay new
+  advisory, vulnerability: >-
+    CVE, GHSA, vuln, vulnerable, vulnerability, advisory, security issue, security audit,
+    npm audit, Snyk, Xray, Trivy, SCA
+  dependency confusion: >-
+    typosquatting, typosquat, squatting, namesquatting, name squatting, shadow, name collision,
+    name clash, name conflict, substitution attack, same name, hijack
+  license: licence, licensing, copyleft, GPL, AGPL, LGPL
+  approval: sign off, four eyes, 4 eyes, two person, second person, peer review, approver
+  SBOM: bill of materials, BOM
+  webhook: hook, web hook, callback
+  notification, notify: notify, notification
+  retention: >-
+    cleanup, clean up, housekeeping, old versions, old releases, lifecycle, auto delete,
+    keep last, keep the last, keep only, prune
+  # Operation
+  install, setup: >-
+    set up, setup, deploy, deployment, self host, selfhost, on prem, on premises, spin up, stand up,
+    self hosted
+  setting, configuration: >-
+    config, configure, setting, env var, env variable, environment variable, envvar
+  quick start: quickstart, getting started, get started, tutorial, first steps, beginner
+  system requirements: >-
+    hardware, sizing, specs, prerequisites, how much RAM, how much memory, how many cores,
+    resource requirements, minimum requirements, capacity planning, supported platforms,
+    how much disk, how much CPU, instance size, server size
+  memory: RAM
+  node: server, instance, machine, VM, box
+  cluster, high availability: >-
+    HA, highly available, failover, fail over, redundancy, redundant, fault tolerance,
+    fault tolerant, multi node, multiple nodes, multiple servers, scale out, scale horizontally,
+    horizontal scaling, active active, single point of failure
+  read replica: >-
+    replica, another region, other region, another office, other office, multi region, multi site,
+    multi datacenter, datacenter, data centre
+  quorum: split brain, network partition, majority, no leader
+  failure, dead: crash, died, dies, goes down, went down
+  without downtime, rolling restart: zero downtime, no downtime, without downtime, rolling
+  upgrade: update, newer version
+  roll back, downgrade: rollback, roll back, downgrade
+  backup: back up, backed up, backing up, dump
+  restore, recovery: recover, recovery, restore
+  disaster recovery: DR, RPO, RTO, business continuity
+  scheduled: cron, nightly, daily, periodic, automatic, automated
+  verify, verification: verify, verification, test
+  corrupt, damaged: corrupt, damaged, bit rot, bitrot
+  migrate, import: migrate, import, switch from, move from, move off, coming from
+  S3, bucket: >-
+    object storage, object store, blob storage, cloud storage, GCS, Google Cloud Storage, R2, Ceph,
+    Backblaze, B2, Wasabi, Azure Blob, DigitalOcean Spaces
+  disk space, disk full: >-
+    out of space, out of disk, no space left, ENOSPC, filling up, fills up, free up, low on disk
+  quota: storage limit, space limit, size limit, how much space, disk limit
+  stored: live, lives, located, location, saved, persisted, kept
+  encrypt, encryption: at rest, encrypted
+  database: DB, Postgres, PostgreSQL, MySQL, SQLite, Redis, Mnesia
+  Kubernetes: k8s, kube, k3s, EKS, GKE, AKS
+  Docker: container, Podman, OCI, ECS, Fargate
+  TLS, HTTPS: SSL, HTTPS, TLS
+  certificate: cert, Let's Encrypt, letsencrypt, ACME protocol, certbot, x509
+  certificate authority, CA: >-
+    CA, self signed, selfsigned, root certificate, CA bundle, cacert, trust store, truststore,
+    unknown ca, local issuer, bad certificate, certificate verify failed
+  reverse proxy: nginx, Traefik, Apache httpd, Envoy, Cloudflare, TLS termination, SSL termination
+  load balancer: LB, ALB, ELB, NLB, loadbalancer, load balancing, F5
+  outbound proxy: >-
+    corporate proxy, company proxy, forward proxy, egress, HTTP proxy, HTTPS proxy, Squid, Zscaler,
+    SOCKS, 407
+  host name, URL: hostname, domain, subdomain, FQDN, base URL, DNS name
+  email: mail, e mail
+  SMTP: mail server, SendGrid, Mailgun, Postmark, Postfix, mailer
+  rate limit: throttle, ratelimit, too many requests, 429, brute force
+  monitoring, metrics: observability, Datadog, New Relic, Nagios, Zabbix, StatsD, Grafana
+  OpenTelemetry, tracing: OTel, OTLP, Jaeger, APM
+  health check: healthcheck, healthz, readyz, liveness, readiness, uptime
+  log level: debug, verbose, verbosity
+  audit log: >-
+    audit trail, who did, who changed, who published, who deleted, activity log, SIEM, who removed,
+    who uploaded, who created, who added, who accessed, who downloaded, who approved, who retired
+  performance, throughput: >-
+    fast, speed, latency, benchmark, scalability, requests per second, how many requests
+  CLI, command: command line, commandline, terminal, CLI
+  create, generate: create, generate, obtain, mint
+  restrict, limit: restrict, lock down, scoped to, limited to, only allow, allow only
+  missing, not found: >-
+    not showing, not show, show up, showing up, not appear, not visible, can't see, cannot see,
+    can't find, cannot find, not listed, disappeared, 404
+  disable: turn off, switch off, opt out
+  enable: turn on, switch on, activate
+  maximum, limit: max, cap, largest, biggest, how big, how large
+  too large, package size: 413, too big, too large, upload size, file size, body size, upload limit
+  connection refused, cannot connect: >-
+    econnrefused, failed connect, nxdomain, ehostunreach, enetunreach, can't connect,
+    could not connect, unable to connect
+  timeout: timed out, time out, times out, etimedout, hangs, hanging
+  errors when fetching, errors when publishing: client errors
+  troubleshooting: >-
+    troubleshoot, not working, doesn't work, does not work, diagnose
+  MCP, assistant: AI, LLM, Claude, Copilot, ChatGPT, coding agent
+
+# What each page is about, in addition to its title. List a task or concept only for the pages that
+# explain it.
+topics:
+  accounts: >-
+    create user, add user, delete user, delete account, disable user, suspend user, reset password,
+    forgot password, change password, locked out, admin password, registration, sign up,
+    two-factor authentication, 2FA, recovery codes, lost phone, sign in, client login,
+    mix hex.user auth, no authenticated user, device code, sessions, GDPR, personal data, username,
+    profile, user management, require 2FA, reset 2FA, change email address, password policy,
+    sign out, list users, lost administrator access, browser sign-in, one-time password,
+    session timeout
+  admin-api: >-
+    REST API, HTTP API, automation, scripts, OpenAPI, Swagger, endpoints, IP allowlist,
+    restrict admin access, Terraform provider, VPN, manage users with a script
+  advisories: >-
+    OSV, CVE, vulnerability database, advisory feed, mix hex.audit, import advisory,
+    internal advisory
+  announcements: >-
+    notice, banner, broadcast message, maintenance message, message of the day, MOTD,
+    planned maintenance, notify all users, message to developers
+  api: >-
+    REST API, HTTP API, API reference, endpoints, OpenAPI, Swagger, curl, JSON, programmatically,
+    script, list packages, list versions, latest version, Authorization header
+  api-keys: >-
+    create API key, generate key, organization key, CI key, personal key, read-only key, revoke key,
+    rotate key, key expiry, expired key, invalid API key, scoped key, 401 unauthorized,
+    authentication failed, OAuth application, token exchange, list keys, delete key,
+    where to get a key, key for one package, publish key, fetch key, last used, shared key,
+    key permissions
+  approvals: >-
+    approve, review before publishing, reviewer, staged release, staging, pending release,
+    waits for approval, reject, promote, manual gate, separation of duties
+  assistants: MCP, AI assistant, Model Context Protocol, Cursor, VS Code, editor, IDE, llms.txt
+  audit-log: >-
+    history, activity, who, compliance, auditor, SOC 2, ISO 27001, SIEM, Splunk, export, CSV,
+    tamper evident, hash chain, log retention, forward logs, track changes, security events
+  cli: command line, commands, options, flags, exit codes, man page
+  clients: >-
+    configure mix, point mix at the hub, add repository, mix hex.repo add,
+    mix hex.organization auth, mix hex.config, mix.exs, private dependency, rebar3, rebar.config,
+    hex.config, npmrc, Dockerfile, Docker build secret, CI, Renovate, Dependabot, private CA,
+    certificate authority, public key, fingerprint, laptop, replace hex.pm, client errors,
+    publish from CI, CI authentication, GitHub Actions, GitLab CI, rebar3 publish, rebar3_hex,
+    rebar3 errors, Erlang.mk, HEX_API_KEY, HEX_API_URL, store credentials, client configuration,
+    return to hex.pm, multiple repositories, still uses hex.pm, default repository, public packages,
+    Nix, Heroku, Fly.io, buildpack, non-interactive, dependency update bot, trust certificate,
+    doctor client, transitive dependencies
+  concepts: >-
+    overview, introduction, glossary, terminology, architecture, diagram, difference, hub,
+    organization, repository, repository URL, public packages, public or private, visibility,
+    merged repository, fetch key, publish key, fingerprint, public key, signed packages,
+    external database
+  configuration: >-
+    settings, environment variables, config file, hexhub.toml, defaults, port, listen address, bind,
+    reload, anonymous access, maximum package size, logo, branding, site name, theme, host name,
+    base URL, require a key to download, private hub, log level, secrets from files,
+    disable registration, change port, IPv6, 0.0.0.0
+  configuration-as-code: >-
+    declarative, infrastructure as code, IaC, Terraform, Ansible, Pulumi, YAML, apply, export,
+    drift, version control, manage from Git, bootstrap, provision organizations, reproducible setup
+  dependency-policies: mix hex.policy, organization policy, client-side policy, overrides
+  developers: >-
+    getting started, quick start, publish a package, first package, new version, mix hex.publish,
+    fetch a private package, install a package, add a dependency, mix.exs, mix deps.get,
+    Mix.install, Livebook, umbrella, retire, mix hex.retire, revert, delete release, replace,
+    overwrite, prerelease, version number, publish docs, update docs, docs missing, owner,
+    add maintainer, transfer package, mix hex.owner, download counts, download statistics,
+    dependents, compare versions, diff, package page, browse packages, search packages,
+    package metadata, package files, onboarding, client errors, cannot fetch, cannot publish,
+    publishing failed, package not found, unknown repository, checksum mismatch, invalid API key,
+    authentication failed, connection refused, timeout, certificate error, 401 unauthorized,
+    403 forbidden, 404 not found, 422 validation error, too large
+  email: >-
+    SMTP, send email, email not sent, email not arriving, notifications, sender address, relay,
+    unsubscribe, SES, email not verified, verify email address, verification link, invitation email,
+    password reset email, test email, spam, Gmail, notification preferences
+  feeds: RSS, Atom, subscribe, follow a package, README badge, version badge, shields
+  gleam: >-
+    gleam publish, gleam add, gleam.toml, manifest.toml, Git dependency, netrc, Gleam errors,
+    upload tarball with curl
+  hosted-docs: >-
+    docs, HexDocs, ExDoc, private docs, read docs, search docs, docs URL, docs domain, DOCS_HOST,
+    share docs, docs missing, links, host docs, view docs, docs for older versions, docs access,
+    docs sign-in, custom domain, docs subdomain, publish docs, Gleam docs, EDoc
+  licenses: license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
+  limitations: >-
+    unsupported, not supported, known issues, missing features, SAML, LDAP, encryption at rest, npm,
+    PyPI, Python packages, Maven, NuGet, Cargo, other ecosystems, other package formats, Ruby, Java,
+    Go modules, Rust, container images, generic artifacts, passkeys, roadmap
+  lockout-warnings: save anyway, confirmation
+  mirror: >-
+    cache hex.pm, proxy, upstream, HEX_MIRROR, HEX_CDN, hex.pm outage, air gap, offline, prefetch,
+    dependency confusion, reserve names, merged repository, evict cache, clear cache, cache size,
+    firewall, export bundle, mix local.hex, Elixir and OTP builds, setup-beam, fork, disable mirror,
+    custom upstream, lock file, public packages, another registry, chain, multiple upstreams,
+    third-party repository, Oban Pro, paid packages, mirror everything, full mirror,
+    removed from hex.pm, left-pad, patched package, faster builds, without internet, bandwidth,
+    verify upstream packages, purge cache, install Hex and rebar3, private name on hex.pm,
+    public dependencies
+  mirror-freshness: >-
+    cache expiry, cache lifetime, TTL, stale cache, refresh, sync interval,
+    new hex.pm release not showing, delay, how often, how long, outdated, upstream outage,
+    upstream timeout, retries, bandwidth, latest version missing, force refresh, cache invalidation,
+    sync with hex.pm, slow upstream
+  monitoring/README: >-
+    Prometheus, metrics, Grafana dashboard, alerts, health check, probes, logs, logging, log level,
+    log format, JSON logs, access log, request ID, OpenTelemetry, tracing, scrape, ship logs, Loki,
+    Elasticsearch, syslog, Sentry, log file, log rotation, status endpoint, statistics,
+    what to monitor
+  offboarding: >-
+    departing user, user leaves, left, remove access, revoke access, deprovision, access review,
+    remove user, revoke all keys, employee
+  organizations: >-
+    create organization, private repository, add member, invite user, remove member, onboard, seats,
+    multi-tenant, scoped packages, namespace, add user, add developer, give access,
+    multiple organizations, separate teams, isolation, invitation link, invitation expired,
+    change role, private packages
+  package-rules: >-
+    block package, deny package, allowlist, cooldown, delay new releases, malicious package,
+    malware, supply chain attack, blocked by rule, 403 forbidden, block vulnerable versions, policy,
+    exempt, curation, restrict upstream packages, block version, block retired packages, block CVE,
+    allow only, pin versions, unblock, why blocked, firewall for packages, compromised package,
+    bad version, new packages
+  performance: >-
+    benchmarks, throughput, memory, CPU, slow, load, capacity, how many users, how many packages,
+    how many requests, load test, scale, sizing
+  permissions: >-
+    access control, who can publish, restrict access, read, write, admin, administrator, maintainer,
+    per-package access, key permissions, least privilege, read-only, 403 forbidden, not authorized,
+    make administrator, grant access, who can see, share package, one package, external users,
+    customers, teams, groups, access denied, insufficient permissions, restrict publishing
+  projects: >-
+    upload lock file, which applications use a package, who uses, dependents, reverse dependencies,
+    affected by vulnerability, impact, inventory, alerts, track dependencies, SBOM, CycloneDX, SPDX,
+    export dependency list, Dependency-Track, vulnerability alerts, new vulnerabilities,
+    who downloaded, package usage, consumers, outdated dependencies, which packages depend on,
+    license report
+  rate-limits: >-
+    429, rate limit exceeded, block IP address, IP allowlist, exempt network, CIDR, failed sign-in
+    attempts, abuse, DDoS
+  removing-packages: >-
+    delete package, delete release, permanently, delete organization, move package,
+    another organization, make public, make private, rename package, promote, takedown,
+    transfer to another organization, hard delete, remove sensitive release, reuse name,
+    delete repository
+  retention: >-
+    delete old releases, clean up, prereleases, expire releases, keep, restore release,
+    save disk space, unused releases, undelete, deleted by accident
+  scim: >-
+    provision users, deprovision, sync users, sync groups, directory sync, Okta, Entra ID,
+    automatic accounts
+  secret-scanning: >-
+    scan packages for secrets, detect credentials, password in a package, hardcoded, false positive,
+    exempt files, gitleaks, TruffleHog, published a secret, key in a package, AWS key,
+    private key in a package, .env file, publish blocked, secret detected
+  sso: >-
+    OpenID Connect, OIDC, Okta, Entra ID, Keycloak, Google, SAML, LDAP, OAuth login, GitHub login,
+    sign in, group mapping, map groups to roles, enforce SSO, disable passwords, redirect URI,
+    GitLab login, SSO errors, callback, login loop, claims, restrict to domain,
+    just-in-time provisioning
+  trusted-publishing: >-
+    publish from CI, GitHub Actions, GitLab CI, Forgejo, OIDC, keyless, tokenless,
+    without a stored secret, short-lived, workload identity, id-token, provenance, attestation,
+    SLSA, Sigstore, signed packages, publish on tag, automatic publishing, release workflow,
+    without an API key, CI identity, supply chain integrity, verify origin, audience, invalid_grant
+  vulnerability-gate: >-
+    scan dependencies, vulnerability scanning, security check, audit dependencies, fail the build,
+    CI, check lock file, hexhub check, SARIF, severity, accept an advisory, mix_audit,
+    vulnerable dependencies, known vulnerabilities, CVE, code scanning, ignore CVE
+  webhooks: >-
+    Slack, Microsoft Teams, Discord, Mattermost, chat, notification of new releases, events,
+    trigger a build, subscribe, HMAC, payload, trigger CI, notify on publish, webhook signature,
+    delivery failed, integration, Google Chat, Zapier
+  operations/README: >-
+    hexhub doctor, server errors, node does not start, unhealthy, not ready, 500, 502 bad gateway,
+    503 service unavailable, crash, startup error, server down, internal server error,
+    debug a problem, diagnostics, no quorum
+  operations/background-tasks: periodic jobs, scheduler, task failed
+  operations/backup: >-
+    disaster recovery, scheduled backups, verify backup, test restore, passphrase, encrypted backup,
+    data loss, lost server, new machine, export all data, what to back up, restore failed,
+    move to a new server, snapshot, backup retention
+  operations/cluster: >-
+    cluster, three nodes, add node, join, remove node, replace node, node failure, dead node,
+    quorum, Raft, leader, replication, rolling restart, drain, maintenance, discovery,
+    move to another machine, scale, how many nodes, single node to cluster, cluster port,
+    cannot join, leader election, consistency, node down, availability zones, move to a new server
+  operations/copies-and-rollbacks: VM snapshot, volume snapshot, clone, diverged history, staging copy
+  operations/data-growth: >-
+    batches, database size, table growth, transaction limit, disk usage, disk space, sizing,
+    capacity planning, growth per year, large data directory
+  operations/docker: >-
+    Docker Compose, docker run, image, volume, run locally, Docker Hub, official image, try it out,
+    demo, persistent data
+  operations/first-day: >-
+    getting started, initial setup, after installation, first administrator, administrator account,
+    essential settings, set up the hub, anonymous access, onboard a team
+  operations/garbage-collection: GC, sweep, reclaim disk space, unreferenced objects, orphaned files
+  operations/install: >-
+    quick start, system requirements, install the CLI, pip, pipx, uv, systemd service, Linux, macOS,
+    Windows, ARM, Python version, data directory, database, first administrator, run locally,
+    start the server, workers, shell completion, uninstall, hardware, CPU, memory, ports,
+    operating system, supported versions, offline installation, Raspberry Pi, binary, Homebrew,
+    try it out, evaluate, run as a service, non-root
+  operations/kubernetes: >-
+    Helm chart, values, kubectl, Kustomize, pod, StatefulSet, ingress, PVC, Argo CD, Flux, OpenShift,
+    IRSA
+  operations/leaked-credentials: >-
+    leaked API key, compromised account, committed key, incident response, revoke, attacker,
+    key in Git, key in a public repository, key in logs, stolen laptop
+  operations/load-balancers: >-
+    HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway, 504 gateway timeout
+  operations/migration: >-
+    import packages, existing packages, bulk import, hex.pm organization, Artifactory, Nexus,
+    Cloudsmith, JFrog, mini_repo, MiniRepo, Gemfury, mix hex.registry build, static registry,
+    old server, move packages from hex.pm, keep version history, self-hosted registry,
+    Git dependencies, GitHub Packages
+  operations/outbound: >-
+    HTTPS_PROXY, NO_PROXY, TLS inspection, MITM, outgoing connections, internet access, phone home,
+    telemetry, SSRF, behind a proxy, proxy authentication, cannot reach hex.pm, egress firewall,
+    analytics, usage data
+  operations/ownership: takeover, claim, restore drill, stale copy, second writer
+  operations/production: >-
+    Ubuntu, Linux, systemd, VPS, EC2, bare metal, Caddy, automatic certificate, run in production,
+    cloud VM, Hetzner, DigitalOcean
+  operations/production-checklist: >-
+    hardening, security, secure, best practices, go live, production ready, going live,
+    secure by default, expose to the internet, security review, threat model
+  operations/read-replicas: >-
+    multi-region, second region, geo-replication, remote office, another site, data center, edge,
+    latency, scale reads, standby, multiple regions, multiple data centers, multiple sites,
+    close to CI, secondary, read-only node, distributed team
+  operations/remote-administration: hexhub login, CLI from a laptop, without SSH, remotely, HEXHUB_HUB
+  operations/remote-jobs: job attach, long-running, select a node
+  operations/reverse-proxy: >-
+    HTTPS, certificate, renew certificate, nginx, Caddy, HAProxy, behind a proxy, X-Forwarded-For,
+    public URL, host name, subpath, path prefix, expose, plain HTTP, loopback, mTLS,
+    change host name, custom domain, 413, body size, port 443, client IP address,
+    wrong URL in links, listens on localhost, mixed content, Let's Encrypt
+  operations/s3-backups: off-site backup, point-in-time restore, PITR, continuous backup, bucket
+  operations/secret-rotation: SECRET_KEY_BASE, master key, encryption key
+  operations/signing-key-rotation: >-
+    registry signature, new public key, fingerprint changed, could not verify authenticity, RSA,
+    private key
+  operations/storage: >-
+    bucket, MinIO, AWS, IAM, where packages are stored, storage backend, quota, disk full,
+    free disk space, CDN, compact, where files are stored, storage location, storage limit,
+    limit space per organization, move to S3, encryption at rest, KMS, S3 errors, AccessDenied,
+    NoSuchBucket, SignatureDoesNotMatch, botocore, presigned URL, local disk
+  operations/storage-verification: corrupt tarball, missing objects, damaged files, scrub, integrity
+  operations/table-integrity: corrupt database, damaged tables, LMDB, rebuild
+  operations/upgrade: >-
+    update the hub, new HexHub version, roll back, downgrade, without downtime, release notes,
+    changelog, breaking changes, schema migration, latest HexHub, what changed, what is new,
+    skip versions, failed upgrade, backward compatibility
+
+# Reference pages mention most terms in passing, so they rank below task pages, whose weight is 1.
+page_weights:
+  cli: 0.55
+  configuration: 0.85
+  performance: 0.8
+  operations/background-tasks: 0.7
+  protocol/README: 0.6
+  protocol/api: 0.6
+  protocol/docs-archives: 0.6
+  protocol/git: 0.6
+  protocol/mirror: 0.6
+  protocol/registry: 0.6
+  protocol/tarball: 0.6
