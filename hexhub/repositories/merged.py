@@ -5,6 +5,7 @@ A package never mixes releases from both sources. Tarballs are unchanged, so loc
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -107,6 +108,25 @@ class MergedRepository:
         source = (package, offered, mirror.active_rules.changes)
         build = partial(self._evaluate, package, offered)
         return await self._blocked.get(package.name, source, mirror.now(), build)
+
+    async def cached_blocked(self, name: str) -> tuple[Sequence[str], Blocked]:
+        """Return a package's versions and those that rules block, without an upstream request.
+
+        Both are empty if the cache does not have enough data to decide.
+        """
+        mirror = self._mirror
+        package = await mirror.releases.cached_entry(name) if mirror.rules.rules else None
+        if package is not None and mirror.rules.asks_for_licenses:
+            package = await mirror.licenses.attach_cached(package)
+            package = package if package.licenses is not None else None
+        if package is None:
+            return [], {}
+        source, build = (
+            (package, mirror.active_rules.changes),
+            partial(self._evaluate, package, None),
+        )
+        blocked = await self._blocked.get((name, "cached"), source, mirror.now(), build)
+        return [each.version for each in reversed(package.releases)], blocked
 
     async def _evaluate(
         self, package: wire.RegistryPackage, offered: frozenset[str] | None

@@ -14,7 +14,13 @@ from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.shared import attestations, availability, git_releases, visibility
 from hexhub.sites.web.common import pages, pending_approvals
-from hexhub.sites.web.packages import files, hexpm_redirects, package_advisories, package_dependents
+from hexhub.sites.web.packages import (
+    blocked_dependencies,
+    files,
+    hexpm_redirects,
+    package_advisories,
+    package_dependents,
+)
 from hexhub.sites.web.packages.package_tabs import TABS
 
 if TYPE_CHECKING:
@@ -109,6 +115,7 @@ async def render_page(
     with call.hub.store.view() as view:
         values = _shared_context(view, call, found, release, available)
     values["install"] = await git_releases.install_snippets(call, release, available)
+    values["blocked_dependencies"] = await blocked_dependencies.find(call, release)
     values["dependants"] = await package_dependents.count(call, repository, name)
     values["pending"] = await pending_approvals.visible(call, repository, name)
     values |= {"tab": tab, "by_version": version is not None, "folder": folder}

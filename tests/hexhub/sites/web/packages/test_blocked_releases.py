@@ -190,6 +190,30 @@ async def test_a_blocked_upstream_release_is_excluded_from_the_requirement(pair,
     assert re.search(r"acorn \S+ blocked", text(await browser.get("/packages")))
 
 
+async def test_a_dependency_without_an_installable_match_is_reported(pair):
+    for version in ("1.0.0", "1.1.0"):
+        await pair.publish("soil", version)
+    needs = {"soil": Requirement("~> 1.1")}
+    await pair.author.publish(tarball("pine", "1.0.0", {"a": b"a"}, requirements=needs))
+    assert (await pair.get("/packages/soil")).status == 200
+    user, browser = await signed_in(pair.hub, "lena")
+    await add_rule(pair.hub, "deny soil 1.0.0")
+    assert "is blocked" not in text(await browser.get("/packages/pine"))
+    await add_rule(pair.hub, "deny soil 1.1.0")
+    notice = "The dependency soil ~> 1.1 is blocked. 1.1.0 is the newest match. The rule deny soil"
+    assert notice in text(await browser.get("/packages/pine"))
+
+    await pair.hub.organization("acme", user)
+    needs = {"core": Requirement("~> 1.0", repository="acme")}
+    for name, requirements in (("core", None), ("shop", needs)):
+        made = tarball(name, "1.0.0", {"a": b"a"}, requirements=requirements)
+        assert (await user.publish(made, repository="acme")).status == 201
+    await add_rule(pair.hub, "deny core", "acme")
+    assert "dependency acme/core ~> 1.0 is blocked" in text(
+        await browser.get("/packages/acme/shop")
+    )
+
+
 async def test_an_offline_mirror_offers_only_cached_releases(pair):
     await pair.publish("soil", "1.0.0")
     await pair.publish("pine", "1.0.0")
