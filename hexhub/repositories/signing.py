@@ -13,6 +13,7 @@ from cachetools import LRUCache
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import RefusedByRule
 from hexhub.formats import registry as wire
+from hexhub.formats.rule_names import display_name
 from hexhub.repositories import SignedResource, blocked_releases
 
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ def remove_blocked(
         rule = refused[-1].rule
         raise RefusedByRule(
             f"every release of {package.name} is blocked, the newest by the rule "
-            f"'{rule.id if rule else '?'}': {refused[-1].why}"
+            f"'{display_name(rule.id) if rule else '?'}': {refused[-1].why}"
         )
     return Filtered(replace(package, releases=left), blocked_releases.next_expiry(blocked))
 

@@ -9,6 +9,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import advisories, owners, packages
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import BadRequest, NotFound, TooLarge
+from hexhub.formats.rule_names import display_name
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Advisory, Release
 from hexhub.search import Query
@@ -168,7 +169,7 @@ async def explain(call: Call, given: Mapping[str, str]) -> str:
         return f"{what} may be used here: {verdict.why or 'no rule applies'}."
     if verdict.rule is None:
         return f"{what} cannot be installed: {verdict.why}."
-    rule = f"the rule '{verdict.rule.id}'"
+    rule = f"the rule '{display_name(verdict.rule.id)}'"
     until = f" It may be used from {verdict.until:%Y-%m-%d %H:%M} UTC on." if verdict.until else ""
     return f"{what} is refused by {rule}: {verdict.why}.{until}"
 

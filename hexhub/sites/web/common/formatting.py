@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from markupsafe import Markup
 
 from hexhub.formats.control_characters import for_source
+from hexhub.formats.rule_names import display_name
 from hexhub.sites.shared.url_quoting import quote_path, quote_segment
 
 STEPS = (
@@ -164,4 +165,5 @@ FILTERS = {
     "segment": quote_segment,
     "pathquote": quote_path,
     "source": for_source,
+    "rule_name": display_name,
 }

@@ -277,5 +277,7 @@ async def test_a_page_shows_what_changed_and_takes_the_decision(
     assert "first" not in told
     assert "jason" in told
     assert "a.ex" in page.text
+    # The diff page's filter must not let a link hide files from an approver.
+    assert "a.ex" in (await browser.get("/staged/acme/core/1.1.0?find=nothing")).text
     done = await browser.submit(page, "/staged/acme/core/1.1.0", act="approve")
     assert (done.status, done.location) == (303, "/packages/acme/core/1.1.0")

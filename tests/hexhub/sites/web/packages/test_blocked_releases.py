@@ -107,7 +107,7 @@ async def test_the_page_agrees_with_the_registry_for_every_kind_of_rule(hub, mem
         ("deny core > 1.0.0", "The rule deny core > 1.0.0 blocks it.", "1.0.0"),
         ("deny *", "It is not on the allowlist (rule deny *).", None),
         ("retired", "The rule retired * blocks it:", "1.0.0"),
-        ("license deny Apache-2.0", "deny Apache-2.0 blocks it:", None),
+        ("license deny Apache-2.0", "The rule license deny Apache-2.0 blocks it:", None),
     ):
         rule = await add_rule(hub, line, "acme")
         page = await browser.get(CORE)
