@@ -78,9 +78,7 @@ def show_sweep(value: dict[str, Any], as_json: bool) -> None:
         click.echo(f"hexhub: sweep skipped: {skipped}", err=True)
     if "would_delete" in value:
         lines = [f"{each['object']}  {each['bytes']} bytes" for each in value["objects"]]
-        show(
-            value, as_json, "\n".join([*lines, f"{value['would_delete']} objects would be deleted"])
-        )
+        show(value, as_json, "\n".join([*lines, f"{value['would_delete']} would be deleted"]))
     else:
         show(value, as_json, f"{value['deleted']} deleted")
 

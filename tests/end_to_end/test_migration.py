@@ -79,8 +79,8 @@ def test_manual_moves_a_large_organization_from_a_rate_limited_source(node, tmp_
     assert "rate limited by 127.0.0.1" in output.stderr
     assert output.stdout.splitlines() == [
         "1 docs imported",
-        f"{PACKAGES} owner imported",
-        f"{PACKAGES} release imported",
+        f"{PACKAGES} owners imported",
+        f"{PACKAGES} releases imported",
         "1 retirement imported",
         "The comparison with the source found no differences.",
     ]

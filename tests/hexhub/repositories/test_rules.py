@@ -164,7 +164,7 @@ async def test_a_licence_is_asked_of_the_upstream_and_blocks_by_every_way(pair: 
     ):
         answer = await pair.get(path)
         assert answer.status == 403
-        assert "licence deny AGPL-*" in answer.headers["X-Hex-Message"]
+        assert "license deny AGPL-*" in answer.headers["X-Hex-Message"]
     for path in ("/repo/packages/oak", "/tarballs/oak-1.0.0.tar"):
         assert (await pair.get(path)).status == 200
     found = await rule_verdicts.evaluate_release(pair.hub.hub, "hexpm", "oak", "1.0.0")
