@@ -30,7 +30,6 @@ PAGES_OF_FORMS = (
     (re.compile(r"/orgs/([^/]+)/(members|keys|policies)(/.*)?"), r"/orgs/\1?show=\2"),
     (re.compile(r"(/orgs/[^/]+/publishing)/.*"), r"\1"),
     (re.compile(r"/dashboard/profile"), "/dashboard"),
-    (re.compile(r"/oauth/device/authorize"), "/oauth/device"),
     (re.compile(r"(/dashboard/[a-z]+)/.*"), r"\1"),
 )
 """Maps form action paths to the pages that contain the forms."""

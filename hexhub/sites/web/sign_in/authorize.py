@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
 from aiohttp.web import Response, StreamResponse
@@ -20,8 +21,6 @@ from hexhub.sites.web.common.form_pipelines import (
     require_session,
 )
 from hexhub.sites.web.sign_in import client_documents
-
-routes = Routes(form_pipeline)
 
 FIELDS = (
     "client_id",
@@ -44,6 +43,15 @@ class _InvalidRequest(Exception):
 def _parameter(call: Call, name: str) -> str:
     value = call.parameter(name)
     return value if isinstance(value, str) else ""
+
+
+def _consent_page(call: Call) -> str:
+    """Return the URL of the submitted request, to show it again after a sign-in."""
+    fields = {name: _parameter(call, name) for name in FIELDS}
+    return f"/oauth/authorize?{urlencode(fields, errors='replace')}"
+
+
+routes = Routes(partial(form_pipeline, page_of=_consent_page))
 
 
 async def _client(call: Call) -> tuple[OauthClient, str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from functools import partial
 from urllib.parse import quote
 
 from aiohttp.web import Response, StreamResponse
@@ -22,9 +23,16 @@ from hexhub.sites.web.common.form_pipelines import (
     require_session,
 )
 
-routes = Routes(form_pipeline)
-
 TOO_MANY = "Too many invalid codes. Try again later."
+
+
+def _code_page(call: Call) -> str:
+    """Return the URL of the form with the submitted code, to show it again after a sign-in."""
+    code = device_codes.normalize_user_code(form_text(call, "user_code"))
+    return f"/oauth/device?user_code={quote(code, errors='replace')}" if code else "/oauth/device"
+
+
+routes = Routes(partial(form_pipeline, page_of=_code_page))
 
 
 @routes.get("/oauth/device", allow=RECENTLY_AUTHENTICATED)

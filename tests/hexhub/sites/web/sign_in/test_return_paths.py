@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import html
 import re
-from urllib.parse import quote, urlsplit
+from urllib.parse import parse_qsl, quote, urlsplit
 
 import pytest
 
@@ -185,3 +185,17 @@ async def test_reauthentication_returns_to_the_selected_repository(hub):
     sent = await browser.send("/setup?repository=hexpm", "/setup/key")
     done = await browser.send(sent.location, "/login/confirm", password=PASSWORD)
     assert (await browser.open(done.location)).address == "/setup?repository=hexpm"
+
+
+async def test_reauthentication_returns_to_the_consent_request(hub):
+    browser = Browser(hub)
+    await browser.sign_in("mara", PASSWORD)
+    csrf = (await browser.get("/dashboard")).form("/logout").fields
+    hub.clock.ahead = 60 * hub.minute
+    for action, page, fields in (
+        ("/oauth/device/authorize", "/oauth/device", {"user_code": "BCDFGHJK"}),
+        ("/oauth/authorize", "/oauth/authorize", {"client_id": "app", "state": "a&b c"}),
+    ):
+        form = await browser.get((await browser.post(action, csrf | fields)).location)
+        back = urlsplit(form.form("/login/confirm").fields["return"])
+        assert (back.path, dict(parse_qsl(back.query))) == (page, fields)
