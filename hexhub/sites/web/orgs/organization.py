@@ -23,6 +23,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
 from hexhub.search import Query
+from hexhub.sites.shared import availability
 from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages
 from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
@@ -172,6 +173,7 @@ async def _page(
         expected=expected,
         invited=invited,
         part=part,
+        blocked=await availability.blocked_latest(hub, part) if chosen == "packages" else {},
         pager_of=pager,
         records=records,
         lifetimes=LIFETIMES,
