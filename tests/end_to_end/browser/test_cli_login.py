@@ -73,6 +73,7 @@ def test_sso_administrator_logs_in_and_creates_a_key(node, chromium, tmp_path):
             login.kill()
         page.goto("/dashboard/keys")
         page.fill("main input[name=name]", "monitor")
+        page.select_option("select[name=preset]", "custom")
         page.check("input[value='admin:read']")
         with page.expect_navigation():
             page.press("main input[name=name]", "Enter")

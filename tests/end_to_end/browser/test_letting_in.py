@@ -142,6 +142,8 @@ def test_an_application_elsewhere_gets_its_code(
 def test_a_key_is_made_and_shown_once(node: RunningNode, page: Page) -> None:
     page.goto("/dashboard/keys")
     page.fill("input[name=name]", "laptop")
+    expect(page.locator("input[name=api][value=write]")).to_be_hidden()
+    page.select_option("select[name=preset]", "custom")
     page.check("input[name=api][value=write]")
     page.click("button:has-text('Create API key')")
     (secret,) = set(re.findall(r"\b[0-9a-f]{32}\b", page.content()))
