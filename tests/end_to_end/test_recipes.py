@@ -14,7 +14,6 @@ import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from string import Template
 from typing import Any
 
 import pytest
@@ -147,32 +146,17 @@ def test_behind_a_firewall(lab: Lab, hub: Hub) -> None:
 
 
 def test_in_an_image(lab: Lab, hub: Hub) -> None:
-    """Every instruction but FROM, in the order in which they stand."""
+    """The instructions in order, in a directory with the project's files."""
     client = lab.client("image")
-    client.run(f"HEX_MIRROR=http://127.0.0.1:4000 MIX_HOME={mix_home()} mix deps.get && rm -r deps")
-    context, root = client.directory, lab.folder / "image" / "root"
-    root.mkdir()
-    client.directory = root
     ((language, text),) = blocks(PAGE, "### Docker")
     assert language == "dockerfile"
-    for line in text.splitlines():
+    for line in text.replace("https://hub.example.com", "http://hub:4000").splitlines():
         instruction, _, rest = line.partition(" ")
-        match instruction:
-            case "ARG" | "ENV":
-                for name, value in re.findall(r"(\w+)=(\S+)", rest):
-                    known = client.environment
-                    client.environment[name] = Template(value).substitute(known)
-            case "WORKDIR":
-                client.directory = root / rest.lstrip("/")
-                client.directory.mkdir()
-            case "COPY":
-                *files, where = rest.split()
-                for each in files:
-                    shutil.copy(context / each, client.directory / where)
-            case "RUN":
-                client.run(rest)
-            case _:
-                assert instruction == "FROM", line
+        if instruction == "ENV":
+            client.environment |= dict(re.findall(r"(\w+)=(\S+)", rest))
+        else:
+            assert instruction == "RUN", line
+            client.run(rest)
     _fetched(client)
 
 

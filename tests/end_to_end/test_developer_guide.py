@@ -1,0 +1,80 @@
+"""The errors in docs/developers.md are what mix prints for the stated causes."""
+
+from __future__ import annotations
+
+import pytest
+
+from hexhub.snippets import Target, render
+from tests.end_to_end.clean import Machine
+from tests.end_to_end.mix import mix_home, write_project
+from tests.support.node import ROOT
+from tests.support.packages import mix_project, tarball
+
+pytestmark = [pytest.mark.mix, pytest.mark.release]
+
+PAGE = (ROOT / "docs/developers.md").read_text("utf-8")
+
+
+@pytest.fixture(scope="module")
+def target(node, mara):
+    node.create_organization("acme", admin="mara")
+    node.must_publish(
+        tarball("my_package", "1.0.0", mix_project("my_package", "1.0.0")), mara, "acme"
+    )
+    return Target(node.url, "acme", node.fingerprint())
+
+
+@pytest.fixture
+def machine(outside, tmp_path):
+    return Machine(tmp_path / "home", tmp_path, {"MIX_HOME": mix_home(), **outside.environment})
+
+
+def check(machine, command, *messages):
+    output = machine.try_run(f"{command} </dev/null")
+    assert output.code != 0, output.text
+    for message in messages:
+        assert message in output.text
+        assert f"`{message}`" in PAGE
+
+
+def test_fetch_errors(node, target, machine):
+    machine.directory = write_project(
+        machine.directory, "my_app", "0.1.0", f"[{render('mix-dependency', target)}]"
+    )
+    add = render("mix-repository", target)
+    machine.run(f"mix hex.repo set hexpm --url {node.url}")
+    check(machine, "mix deps.get", 'Unknown repository "acme"')
+
+    machine.run(add.replace("KEY", node.create_key("mara", "api", name="api-only")))
+    check(
+        machine,
+        "mix deps.get",
+        "Failed to fetch record for acme/my_package",
+        "No package with name my_package (from: mix.exs) in registry",
+    )
+
+    machine.run(add.replace("KEY", node.create_key("mara", "repositories", name="fetch")))
+    machine.run("mix deps.get && rm -r deps ~/.hex/packages")
+    node.command("rules", "deny", "my_package", "--repository", "acme")
+    try:
+        check(machine, "mix deps.get", "Package fetch failed and no cached copy available")
+    finally:
+        node.command("rules", "remove", "deny my_package", "--repository", "acme")
+
+
+def test_publish_errors(node, mara, target, machine):
+    machine.directory = write_project(machine.directory, "my_package", "1.0.0")
+    publish = render("mix-publish", target)
+    for key, message in (
+        ("0" * 32, "invalid API key"),
+        (
+            node.create_key("mara", "repositories", name="read"),
+            "key not authorized for this action",
+        ),
+        (mara, "must include the --replace flag to update an existing release"),
+    ):
+        check(machine, publish.replace("=KEY", f"={key}"), message)
+
+    machine.run("mix new without_docs")
+    command = f"cd without_docs && {publish.replace('=KEY', f'={mara}')}"
+    check(machine, command, 'The "docs" task is unavailable')
