@@ -77,4 +77,4 @@ def test_publish_errors(node, mara, target, machine):
 
     machine.run("mix new without_docs")
     command = f"cd without_docs && {publish.replace('=KEY', f'={mara}')}"
-    check(machine, command, 'The "docs" task is unavailable')
+    check(machine, command, 'The task "docs" could not be found')

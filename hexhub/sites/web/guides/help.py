@@ -14,7 +14,6 @@ from hexhub.sites.web.guides.manual_urls import GUIDES, MOVED_PAGES
 
 routes = Routes(pages.web)
 
-QUERY_MAX = 200
 API_PAGE = "api"
 """The page that ends with the generated endpoint reference."""
 FILE_HEADERS = {
@@ -28,7 +27,7 @@ FILE_HEADERS = {
 @routes.get("/help", allow=pages.ANYONE)
 async def index(call: Call) -> StreamResponse:
     """List the manual's topics, or search them."""
-    query = str(call.query.get("q", "")).strip()[:QUERY_MAX]
+    query = str(call.query.get("q", "")).strip()[: manual_search.QUERY_MAX]
     if query:
         hits = await manual_search.search(query)
         return pages.page("guides/help.html", manual_query=query, hits=hits)

@@ -53,7 +53,8 @@ async def test_a_closed_hub_does_not_offer_a_mirror_that_finds_nothing(tmp_path:
     async with hubs.running(tmp_path, anonymous_read="false") as hub:
         for path in ("/help/mirror", "/help/start?repository=hexpm"):
             shown = await page(hub, path)
-            assert f"HEX_MIRROR={hub.hub.url}" not in shown
+            for name in ("mirror", "mirror-rebar3", "mirror-docker"):
+                assert setup_snippets.snippet(name, hub.hub).splitlines()[0] not in shown
             assert "--auth-key KEY --no-oauth-exchange" in shown
 
 

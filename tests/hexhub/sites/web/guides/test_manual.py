@@ -105,7 +105,7 @@ async def test_snippets_show_each_reader_only_their_own_organization(hub):
         shown
     )
     assert "hub.example.com" not in shown.text
-    assert shown.headers["Cache-Control"] == "no-store"
+    assert (await hub.nobody.get(path)).headers["Cache-Control"] == "no-store"
 
     shown = await anonymous.get(path)
     assert "zeta" not in shown.text
@@ -122,4 +122,4 @@ async def test_snippets_show_each_reader_only_their_own_organization(hub):
 async def test_the_mirror_page_reports_a_missing_upstream(hub):
     response = await Browser(hub).get("/help/mirror")
     assert hub_snippets.NO_UPSTREAM in response.text
-    assert f"HEX_MIRROR={hub.hub.url}" not in commands(response)
+    assert f"HEX_CDN={hub.hub.url}" not in commands(response)
