@@ -90,6 +90,7 @@ async def test_pages_follow_a_cooldown_until_it_ends(hub, member):
     assert "acme/core 1.0.0 private 1.1.0 in cooldown" in text(await browser.get("/packages"))
     assert (await user.put("/api/repos/acme/packages/core/owners/mara")).status < 300
     assert "acme/core 1.0.0 1.1.0 in cooldown" in text(await browser.get("/users/mara"))
+    assert "core 1.0.0 1.1.0 in cooldown" in text(await browser.get("/orgs/acme"))
     assert "in cooldown" in text(await browser.get("/"))
     assert json.loads((await browser.get("/search.json?q=core")).text)[0]["kind"] == "1.0.0"
 
