@@ -30,7 +30,7 @@ QUOTE_WEIGHT = 0.5
 
 NOISE = re.compile(r"://|^\W?v?\d{1,9}\.\d|\.exs?:\d|\.erl:\d|[0-9a-f]{20}")
 """Matches a URL, version, IP address, stack frame or checksum, which differ for every reader."""
-CLIENT_ERROR = re.compile(r"\*\* \(|===>|^error:|\{:?error,|\bfailed \(\d", re.IGNORECASE)
+CLIENT_ERROR = re.compile(r"\*\* \(|===>|\berror: [A-Z]|\{:?error,|\bfailed \(\d")
 CLIENT_ERROR_TOPIC = ("client", "errors")
 """Added to the output of mix, rebar3 or Gleam, because the manual cannot quote all their errors."""
 PROGRESS = re.compile(

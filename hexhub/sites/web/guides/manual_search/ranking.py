@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import math
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from hexhub.search.sources import Item
 from hexhub.sites.web.guides.manual_search.definitions import Definitions
-from hexhub.sites.web.guides.manual_search.index import Index, Phrase
+from hexhub.sites.web.guides.manual_search.index import Index
+from hexhub.sites.web.guides.manual_search.matches import Matches, find_matches
 from hexhub.sites.web.guides.manual_search.query import QueryParser, Term
+from hexhub.sites.web.guides.manual_search.topics import TopicScorer
 from hexhub.sites.web.guides.manual_search.vocabulary import Vocabulary
-
-K = TypeVar("K")
 
 RESULTS_MAX = 10
 SCORE_SHARE_MIN = 0.3
@@ -22,8 +20,6 @@ SCORE_SHARE_MIN = 0.3
 
 TOPIC_WEIGHT = 2.5
 """How much more a term counts in a page's title or topics than in its text."""
-RARE_SECTIONS = 5
-"""Terms in fewer sections than this are about equally selective."""
 RELEASE_NOTES_HEADING = "Upgrade to "
 RELEASE_NOTES_WEIGHT = 0.5
 """Release notes mention nearly every feature, but explain none."""
@@ -46,15 +42,6 @@ class Hit:
     excerpt: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class _Matches:
-    """A term's BM25 score in each section, and the variant that each topic contains."""
-
-    term: Term
-    sections: dict[int, float]
-    topics: dict[int, Phrase]
-
-
 class Searcher:
     """Searches a set of pages. Every method blocks, and one thread at a time may call them."""
 
@@ -62,7 +49,7 @@ class Searcher:
         self._index = Index(pages, vocabulary.topics)
         self._parser = QueryParser(self._index, vocabulary)
         self._definitions = Definitions(self._index.sections)
-        self._stop_words = vocabulary.stop_words
+        self._topic_scorer = TopicScorer(self._index, vocabulary.stop_words)
         self._page_weights = vocabulary.page_weights
         self._sections_of: dict[str, list[int]] = defaultdict(list)
         for number, (page, _) in enumerate(self._index.sections):
@@ -76,7 +63,7 @@ class Searcher:
     def search(self, text: str) -> list[Hit]:
         """Return one hit for each of the best pages."""
         terms = self._parser.parse(text)
-        matches = [self._match(term) for term in terms]
+        matches = [find_matches(self._index, term) for term in terms]
         pages = self._rank_pages(matches)
         hits = [self._hit(self._best_section(page, matches), terms) for page in pages]
         if definition := self._definitions.find(text):
@@ -88,21 +75,13 @@ class Searcher:
             hits.insert(position, self._hit(definition.section, terms, definition.excerpt))
         return hits[:RESULTS_MAX]
 
-    def _match(self, term: Term) -> _Matches:
-        matches = _Matches(term, {}, {})
-        for phrase, weight in sorted(term.variants.items(), key=lambda variant: variant[1]):
-            for row, score in self._index.score_sections(phrase).items():
-                weighted = weight * self._section_weights[row] * score
-                matches.sections[row] = max(matches.sections.get(row, 0.0), weighted)
-            matches.topics.update(dict.fromkeys(self._index.find_topics(phrase), phrase))
-        return matches
-
-    def _rank_pages(self, matches: Sequence[_Matches]) -> list[str]:
+    def _rank_pages(self, matches: Sequence[Matches]) -> list[str]:
         """Order the pages by the scores of their topics and their best section."""
-        topics = self._score_topics(matches)
+        topics = self._topic_scorer.score(matches)
         sections: dict[int, float] = defaultdict(float)
         for match in matches:
-            _add(sections, match.sections, 1.0)
+            for number, score in match.sections.items():
+                sections[number] += self._section_weights[number] * score
         scores = {
             page: self._page_weights.get(page, 1.0)
             * (TOPIC_WEIGHT * topics[page] + max(sections[number] for number in numbers))
@@ -112,32 +91,7 @@ class Searcher:
         ranked = sorted(scores, key=scores.__getitem__, reverse=True)[:RESULTS_MAX]
         return [page for page in ranked if scores[page] > threshold]
 
-    def _score_topics(self, matches: Sequence[_Matches]) -> dict[str, float]:
-        """Score each page by its topics, in proportion to how much of a topic the query names.
-
-        The query `upload docs` thus gains little from the topic `upload lock file`.
-        """
-        topics = self._index.topics
-        named: dict[int, int] = defaultdict(int)
-        for match in matches:
-            if not match.term.is_sequence:
-                for row, phrase in match.topics.items():
-                    named[row] += len(phrase)
-        totals: dict[str, float] = defaultdict(float)
-        for match in matches:
-            best: dict[str, float] = defaultdict(float)
-            for row, phrase in match.topics.items():
-                topic = topics[row]
-                keywords = sum(word not in self._stop_words for word in topic.words)
-                share = min(1.0, named[row] / max(1, keywords))
-                weight = match.term.variants[phrase]
-                best[topic.page] = max(best[topic.page], weight * share)
-            in_topics = math.log(len(self._sections_of) / max(1, len(best)))
-            in_text = math.log(len(self._index.sections) / (RARE_SECTIONS + len(match.sections)))
-            _add(totals, best, (in_topics + in_text) / 2)
-        return totals
-
-    def _best_section(self, page: str, matches: Sequence[_Matches]) -> int:
+    def _best_section(self, page: str, matches: Sequence[Matches]) -> int:
         """Return the page's first section if the query only names the page."""
         numbers = self._sections_of[page]
         in_title = [match for match in matches if not self._titles[page].isdisjoint(match.topics)]
@@ -146,7 +100,8 @@ class Searcher:
         def score(section: int) -> float:
             specific = sum(match.sections.get(section, 0.0) for match in others)
             general = sum(match.sections.get(section, 0.0) for match in in_title)
-            return specific and specific + TITLE_TERM_WEIGHT * general
+            total = specific + TITLE_TERM_WEIGHT * general if specific else 0.0
+            return self._section_weights[section] * total
 
         return max(numbers, key=score)
 
@@ -166,8 +121,3 @@ def _weigh_sections(sections: Sequence[tuple[str, Item]]) -> list[float]:
             notes_page = page
         weights.append(RELEASE_NOTES_WEIGHT if page == notes_page else 1.0)
     return weights
-
-
-def _add(totals: dict[K, float], scores: Mapping[K, float], weight: float) -> None:
-    for row, score in scores.items():
-        totals[row] += weight * score

@@ -4,7 +4,7 @@
 # Words that do not select a page. They still count inside a phrase or a quoted error message.
 stop_words: >-
   a about actually after again all almost already also always am an and another any anybody anymore
-  anyone anything anywhere are aren as at be because been before being best between both but by came
+  anyone anything anywhere are aren as at back be because been before being best between both but by came
   can cannot cant come could couldn d did didn didnt do does doesn doesnt doing don done dont each
   easiest easy either else equivalent even ever every everybody everyone everything exactly for from
   get gets getting give go goes going got had handle happen happened happens has hasn have haven
@@ -15,11 +15,11 @@ stop_words: >-
   please possible properly put quickest re really recommended right s said same say says see seem
   seems she should shouldn similar simplest so some somebody somehow someone something somewhere
   still stuff such support supported supports sure t take than thank thanks that the their them
-  then there these they thing things this those through to too tried try trying under until up us
+  then there these they thing things this those through to too tried try trying two under until up us
   use used uses using ve very via want wants was wasn way ways we well went were what whats when
   whenever where whether which while who whole whose why will with within without won wont work
   working works would wrong yet you your yours
-  acme foo hexhub
+  acme foo hex hexhub pm
 
 # The manual's terms, then the terms that readers use for them. A query for a term on the right
 # also finds those on the left. A term on the right has at most four words.
@@ -50,14 +50,15 @@ synonyms:
   read-only, fetch packages: read only, readonly, pull only, download only, fetch only
   administrator, admin: admin, administrator, superuser, super user, root user, sysadmin
   user, member: >-
-    colleague, coworker, teammate, team member, employee, staff, contractor, new hire,
-    engineer
+    colleague, coworker, teammate, team member, employee, staff, contractor, new hire, engineer,
+    devs, developer
   account: user
   owner, maintainer: owner, ownership, maintainer, collaborator, co owner, co maintainer
   organization: org, organisation, team, tenant, namespace, workspace, department
   invite, invitation: invite, invitation
   forgot password, reset password: >-
     forgot, forgotten, lost password, password recovery, can't log in, cannot log in, can't sign in
+  administration: admin panel, admin UI, admin console, admin page, admin dashboard, web console
   offboarding, departing: >-
     left the company, leaves the company, leaver, quit, fired, ex employee, former employee,
     resigned, off board, terminated, departure, left the team, leaves the team, someone leaves,
@@ -104,6 +105,9 @@ synonyms:
   diff, compare: what changed between, changes between, changed between, difference between versions
   statistics, counts: stats, analytics, how many downloads, popularity
   search: find, look up, lookup, discover, browse
+  reverse dependencies: >-
+    dependents, dependants, depend on this, depends on this, who uses, who depends, used by
+  move package: make public, make it public, make private, make it private
   checksum: hash, digest, SHA256
   tarball: tar, tgz, archive
   CI: >-
@@ -152,7 +156,9 @@ synonyms:
     self hosted
   setting, configuration: >-
     config, configure, setting, env var, env variable, environment variable, envvar
-  quick start: quickstart, getting started, get started, tutorial, first steps, beginner
+  quick start: >-
+    quickstart, getting started, get started, tutorial, first steps, beginner, try it out, try out,
+    evaluate
   system requirements: >-
     hardware, sizing, specs, prerequisites, how much RAM, how much memory, how many cores,
     resource requirements, minimum requirements, capacity planning, supported platforms,
@@ -171,6 +177,7 @@ synonyms:
   without downtime, rolling restart: zero downtime, no downtime, without downtime, rolling
   upgrade: update, newer version
   roll back, downgrade: rollback, roll back, downgrade
+  release notes, changed behavior: what's new, what is new, what changed in, changelog
   backup: back up, backed up, backing up, dump
   restore, recovery: recover, recovery, restore
   disaster recovery: DR, RPO, RTO, business continuity
@@ -211,13 +218,15 @@ synonyms:
     audit trail, who did, who changed, who published, who deleted, activity log, SIEM, who removed,
     who uploaded, who created, who added, who accessed, who downloaded, who approved, who retired
   performance, throughput: >-
-    fast, speed, latency, benchmark, scalability, requests per second, how many requests
+    fast, speed, latency, benchmark, scalability, requests per second, how many requests,
+    how many packages, how many users, how many developers
   CLI, command: command line, commandline, terminal, CLI
   create, generate: create, generate, obtain, mint
   restrict, limit: restrict, lock down, scoped to, limited to, only allow, allow only
   missing, not found: >-
     not showing, not show, show up, showing up, not appear, not visible, can't see, cannot see,
     can't find, cannot find, not listed, disappeared, 404
+  return: switch back, go back, change back
   disable: turn off, switch off, opt out
   enable: turn on, switch on, activate
   maximum, limit: max, cap, largest, biggest, how big, how large
@@ -227,6 +236,7 @@ synonyms:
     could not connect, unable to connect
   timeout: timed out, time out, times out, etimedout, hangs, hanging
   errors when fetching, errors when publishing: client errors
+  limitations, unsupported: not supported, not support, unsupported
   troubleshooting: >-
     troubleshoot, not working, doesn't work, does not work, diagnose
   MCP, assistant: AI, LLM, Claude, Copilot, ChatGPT, coding agent
@@ -241,33 +251,36 @@ topics:
     mix hex.user auth, no authenticated user, device code, sessions, GDPR, personal data, username,
     profile, user management, require 2FA, reset 2FA, change email address, password policy,
     sign out, list users, lost administrator access, browser sign-in, one-time password,
-    session timeout
+    session timeout, password requirements, change username, add administrator, second administrator
   admin-api: >-
     REST API, HTTP API, automation, scripts, OpenAPI, Swagger, endpoints, IP allowlist,
-    restrict admin access, Terraform provider, VPN, manage users with a script
+    restrict admin access, Terraform provider, VPN, manage users with a script,
+    create users with the API, admin endpoints
   advisories: >-
     OSV, CVE, vulnerability database, advisory feed, mix hex.audit, import advisory,
-    internal advisory
+    internal advisory, own advisories, upload advisory
   announcements: >-
     notice, banner, broadcast message, maintenance message, message of the day, MOTD,
     planned maintenance, notify all users, message to developers
   api: >-
-    REST API, HTTP API, API reference, endpoints, OpenAPI, Swagger, curl, JSON, programmatically,
-    script, list packages, list versions, latest version, Authorization header
+    REST API, HTTP API, API reference, endpoints, OpenAPI, Swagger, curl, programmatically, script,
+    list packages, list versions, latest version, Authorization header
   api-keys: >-
     create API key, generate key, organization key, CI key, personal key, read-only key, revoke key,
     rotate key, key expiry, expired key, invalid API key, scoped key, 401 unauthorized,
     authentication failed, OAuth application, token exchange, list keys, delete key,
-    where to get a key, key for one package, publish key, fetch key, last used, shared key,
-    key permissions
+    key for one package, publish key, fetch key, last used, shared key, key permissions,
+    key storage, hashed keys, CI key permissions
   approvals: >-
     approve, review before publishing, reviewer, staged release, staging, pending release,
     waits for approval, reject, promote, manual gate, separation of duties
-  assistants: MCP, AI assistant, Model Context Protocol, Cursor, VS Code, editor, IDE, llms.txt
+  assistants: >-
+    MCP, AI assistant, Model Context Protocol, Cursor, VS Code, editor, llms.txt, editor integration
   audit-log: >-
-    history, activity, who, compliance, auditor, SOC 2, ISO 27001, SIEM, Splunk, export, CSV,
-    tamper evident, hash chain, log retention, forward logs, track changes, security events
-  cli: command line, commands, options, flags, exit codes, man page
+    history, activity, compliance, auditor, SOC 2, ISO 27001, SIEM, Splunk, export, CSV,
+    tamper evident, hash chain, log retention, forward logs, track changes, security events, SOC2,
+    HIPAA, audit
+  cli: command line, commands, flags, exit codes, man page
   clients: >-
     configure mix, point mix at the hub, add repository, mix hex.repo add,
     mix hex.organization auth, mix hex.config, mix.exs, private dependency, rebar3, rebar.config,
@@ -275,19 +288,20 @@ topics:
     certificate authority, public key, fingerprint, laptop, replace hex.pm, client errors,
     publish from CI, CI authentication, GitHub Actions, GitLab CI, rebar3 publish, rebar3_hex,
     rebar3 errors, Erlang.mk, HEX_API_KEY, HEX_API_URL, store credentials, client configuration,
-    return to hex.pm, multiple repositories, still uses hex.pm, default repository, public packages,
-    Nix, Heroku, Fly.io, buildpack, non-interactive, dependency update bot, trust certificate,
-    doctor client, transitive dependencies
+    return to hex.pm, multiple repositories, default repository, public packages, Nix, Heroku,
+    Fly.io, buildpack, non-interactive, dependency update bot, trust certificate, doctor client,
+    transitive dependencies, publishing to hex.pm by accident, hex.pm organization, CI setup,
+    multi-stage build, still fetches from hex.pm
   concepts: >-
-    overview, introduction, glossary, terminology, architecture, diagram, difference, hub,
-    organization, repository, repository URL, public packages, public or private, visibility,
-    merged repository, fetch key, publish key, fingerprint, public key, signed packages,
-    external database
+    overview, introduction, glossary, terminology, architecture, diagram, difference, organization,
+    repository, repository URL, public packages, public or private, visibility, merged repository,
+    fetch key, publish key, fingerprint, public key, signed packages, external database,
+    compared with hex.pm
   configuration: >-
-    settings, environment variables, config file, hexhub.toml, defaults, port, listen address, bind,
-    reload, anonymous access, maximum package size, logo, branding, site name, theme, host name,
-    base URL, require a key to download, private hub, log level, secrets from files,
-    disable registration, change port, IPv6, 0.0.0.0
+    settings, environment variables, config file, hexhub.toml, port, listen address, bind, reload,
+    anonymous access, maximum package size, logo, branding, site name, theme, host name, base URL,
+    require a key to download, private hub, log level, secrets from files, disable registration,
+    change port, IPv6, 0.0.0.0, package size limit, restrict downloads, first administrator password
   configuration-as-code: >-
     declarative, infrastructure as code, IaC, Terraform, Ansible, Pulumi, YAML, apply, export,
     drift, version control, manage from Git, bootstrap, provision organizations, reproducible setup
@@ -298,11 +312,15 @@ topics:
     Mix.install, Livebook, umbrella, retire, mix hex.retire, revert, delete release, replace,
     overwrite, prerelease, version number, publish docs, update docs, docs missing, owner,
     add maintainer, transfer package, mix hex.owner, download counts, download statistics,
-    dependents, compare versions, diff, package page, browse packages, search packages,
-    package metadata, package files, onboarding, client errors, cannot fetch, cannot publish,
-    publishing failed, package not found, unknown repository, checksum mismatch, invalid API key,
-    authentication failed, connection refused, timeout, certificate error, 401 unauthorized,
-    403 forbidden, 404 not found, 422 validation error, too large
+    compare versions, diff, package page, browse packages, search packages, package metadata,
+    package files, onboarding, client errors, publishing failed, package not found,
+    unknown repository, checksum mismatch, invalid API key, authentication failed,
+    connection refused, timeout, certificate error, 401 unauthorized, 403 forbidden, 404 not found,
+    422 validation error, too large, reverse dependencies, browse source code, package changelog,
+    semantic versioning, SemVer, mix hex.build, mix hex.outdated, mix hex.info, mix hex.search,
+    version solving failed, dependency resolution failed, web UI, publish,
+    published to hex.pm by accident, version already exists, exclude files, remove owner,
+    remove docs, make a package private
   email: >-
     SMTP, send email, email not sent, email not arriving, notifications, sender address, relay,
     unsubscribe, SES, email not verified, verify email address, verification link, invitation email,
@@ -313,12 +331,12 @@ topics:
     upload tarball with curl
   hosted-docs: >-
     docs, HexDocs, ExDoc, private docs, read docs, search docs, docs URL, docs domain, DOCS_HOST,
-    share docs, docs missing, links, host docs, view docs, docs for older versions, docs access,
+    share docs, docs missing, host docs, view docs, docs for older versions, docs access,
     docs sign-in, custom domain, docs subdomain, publish docs, Gleam docs, EDoc
   licenses: license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
   limitations: >-
-    unsupported, not supported, known issues, missing features, SAML, LDAP, encryption at rest, npm,
-    PyPI, Python packages, Maven, NuGet, Cargo, other ecosystems, other package formats, Ruby, Java,
+    unsupported, known issues, missing features, SAML, LDAP, encryption at rest, npm, PyPI,
+    Python packages, Maven, NuGet, Cargo, other ecosystems, other package formats, Ruby, Java,
     Go modules, Rust, container images, generic artifacts, passkeys, roadmap
   lockout-warnings: save anyway, confirmation
   mirror: >-
@@ -326,15 +344,15 @@ topics:
     dependency confusion, reserve names, merged repository, evict cache, clear cache, cache size,
     firewall, export bundle, mix local.hex, Elixir and OTP builds, setup-beam, fork, disable mirror,
     custom upstream, lock file, public packages, another registry, chain, multiple upstreams,
-    third-party repository, Oban Pro, paid packages, mirror everything, full mirror,
-    removed from hex.pm, left-pad, patched package, faster builds, without internet, bandwidth,
-    verify upstream packages, purge cache, install Hex and rebar3, private name on hex.pm,
-    public dependencies
+    third-party repository, Oban Pro, paid packages, full mirror, removed from hex.pm, left-pad,
+    patched package, faster builds, without internet, bandwidth, verify upstream packages,
+    purge cache, install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
+    mirror all of hex.pm, asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
   mirror-freshness: >-
     cache expiry, cache lifetime, TTL, stale cache, refresh, sync interval,
     new hex.pm release not showing, delay, how often, how long, outdated, upstream outage,
     upstream timeout, retries, bandwidth, latest version missing, force refresh, cache invalidation,
-    sync with hex.pm, slow upstream
+    sync with hex.pm, slow upstream, cached packages kept
   monitoring/README: >-
     Prometheus, metrics, Grafana dashboard, alerts, health check, probes, logs, logging, log level,
     log format, JSON logs, access log, request ID, OpenTelemetry, tracing, scrape, ship logs, Loki,
@@ -352,36 +370,33 @@ topics:
     block package, deny package, allowlist, cooldown, delay new releases, malicious package,
     malware, supply chain attack, blocked by rule, 403 forbidden, block vulnerable versions, policy,
     exempt, curation, restrict upstream packages, block version, block retired packages, block CVE,
-    allow only, pin versions, unblock, why blocked, firewall for packages, compromised package,
-    bad version, new packages
+    pin versions, unblock, firewall for packages, compromised package, bad version, new packages
   performance: >-
-    benchmarks, throughput, memory, CPU, slow, load, capacity, how many users, how many packages,
-    how many requests, load test, scale, sizing
+    benchmarks, throughput, memory, CPU, slow, capacity, how many requests, load test, scale, sizing
   permissions: >-
-    access control, who can publish, restrict access, read, write, admin, administrator, maintainer,
-    per-package access, key permissions, least privilege, read-only, 403 forbidden, not authorized,
-    make administrator, grant access, who can see, share package, one package, external users,
-    customers, teams, groups, access denied, insufficient permissions, restrict publishing
+    access control, who can publish, restrict access, admin, administrator, maintainer,
+    per-package access, key permissions, least privilege, 403 forbidden, not authorized,
+    grant access, share package, external users, customers, teams, groups, access denied,
+    insufficient permissions, restrict publishing, read-only access, write access,
+    grant administrator role, who can delete, access to a single package
   projects: >-
-    upload lock file, which applications use a package, who uses, dependents, reverse dependencies,
+    upload lock file, which applications use a package, reverse dependencies,
     affected by vulnerability, impact, inventory, alerts, track dependencies, SBOM, CycloneDX, SPDX,
     export dependency list, Dependency-Track, vulnerability alerts, new vulnerabilities,
-    who downloaded, package usage, consumers, outdated dependencies, which packages depend on,
-    license report
+    package usage, consumers, outdated dependencies, which packages depend on, license report
   rate-limits: >-
     429, rate limit exceeded, block IP address, IP allowlist, exempt network, CIDR, failed sign-in
     attempts, abuse, DDoS
   removing-packages: >-
-    delete package, delete release, permanently, delete organization, move package,
-    another organization, make public, make private, rename package, promote, takedown,
-    transfer to another organization, hard delete, remove sensitive release, reuse name,
-    delete repository
+    delete package, delete release, permanently, delete organization, move package, rename package,
+    promote, takedown, transfer to another organization, hard delete, remove sensitive release,
+    reuse name, delete repository, move to another organization, make a private package public
   retention: >-
-    delete old releases, clean up, prereleases, expire releases, keep, restore release,
-    save disk space, unused releases, undelete, deleted by accident
+    delete old releases, clean up, prereleases, expire releases, restore release, save disk space,
+    unused releases, undelete, deleted by accident
   scim: >-
     provision users, deprovision, sync users, sync groups, directory sync, Okta, Entra ID,
-    automatic accounts
+    automatic accounts, bulk create users
   secret-scanning: >-
     scan packages for secrets, detect credentials, password in a package, hardcoded, false positive,
     exempt files, gitleaks, TruffleHog, published a secret, key in a package, AWS key,
@@ -395,11 +410,12 @@ topics:
     publish from CI, GitHub Actions, GitLab CI, Forgejo, OIDC, keyless, tokenless,
     without a stored secret, short-lived, workload identity, id-token, provenance, attestation,
     SLSA, Sigstore, signed packages, publish on tag, automatic publishing, release workflow,
-    without an API key, CI identity, supply chain integrity, verify origin, audience, invalid_grant
+    without an API key, CI identity, supply chain integrity, verify origin, audience, invalid_grant,
+    cosign, sign packages
   vulnerability-gate: >-
     scan dependencies, vulnerability scanning, security check, audit dependencies, fail the build,
-    CI, check lock file, hexhub check, SARIF, severity, accept an advisory, mix_audit,
-    vulnerable dependencies, known vulnerabilities, CVE, code scanning, ignore CVE
+    check lock file, SARIF, severity, accept an advisory, mix_audit, vulnerable dependencies,
+    known vulnerabilities, CVE, code scanning, ignore CVE, vulnerability check in CI
   webhooks: >-
     Slack, Microsoft Teams, Discord, Mattermost, chat, notification of new releases, events,
     trigger a build, subscribe, HMAC, payload, trigger CI, notify on publish, webhook signature,
@@ -412,32 +428,37 @@ topics:
   operations/backup: >-
     disaster recovery, scheduled backups, verify backup, test restore, passphrase, encrypted backup,
     data loss, lost server, new machine, export all data, what to back up, restore failed,
-    move to a new server, snapshot, backup retention
+    move to a new server, snapshot, backup retention, backup contents, online backup, hot backup,
+    export all packages
   operations/cluster: >-
     cluster, three nodes, add node, join, remove node, replace node, node failure, dead node,
     quorum, Raft, leader, replication, rolling restart, drain, maintenance, discovery,
     move to another machine, scale, how many nodes, single node to cluster, cluster port,
-    cannot join, leader election, consistency, node down, availability zones, move to a new server
+    cannot join, leader election, consistency, node down, availability zones, move to a new server,
+    two nodes, maintenance mode, replication lag, out of sync
   operations/copies-and-rollbacks: VM snapshot, volume snapshot, clone, diverged history, staging copy
   operations/data-growth: >-
     batches, database size, table growth, transaction limit, disk usage, disk space, sizing,
     capacity planning, growth per year, large data directory
   operations/docker: >-
-    Docker Compose, docker run, image, volume, run locally, Docker Hub, official image, try it out,
-    demo, persistent data
+    Docker Compose, docker run, image, volume, run locally, Docker Hub, official image, demo,
+    persistent data, read-only file system
   operations/first-day: >-
-    getting started, initial setup, after installation, first administrator, administrator account,
-    essential settings, set up the hub, anonymous access, onboard a team
+    getting started, initial setup, first administrator, administrator account, essential settings,
+    set up the hub, anonymous access, onboard a team, private hub, require a key to download,
+    recommended setup, small team, admin UI, admin panel, administration pages
   operations/garbage-collection: GC, sweep, reclaim disk space, unreferenced objects, orphaned files
   operations/install: >-
     quick start, system requirements, install the CLI, pip, pipx, uv, systemd service, Linux, macOS,
     Windows, ARM, Python version, data directory, database, first administrator, run locally,
     start the server, workers, shell completion, uninstall, hardware, CPU, memory, ports,
-    operating system, supported versions, offline installation, Raspberry Pi, binary, Homebrew,
-    try it out, evaluate, run as a service, non-root
+    operating system, offline installation, Raspberry Pi, binary, Homebrew, evaluate,
+    run as a service, non-root, command not found, address already in use,
+    permission denied on the data directory, number of developers, one node, restart the service,
+    stop the server
   operations/kubernetes: >-
-    Helm chart, values, kubectl, Kustomize, pod, StatefulSet, ingress, PVC, Argo CD, Flux, OpenShift,
-    IRSA
+    Helm chart, values, kubectl, Kustomize, pod, StatefulSet, ingress, PVC, Argo CD, Flux,
+    OpenShift, IRSA, persistent volume, storage class, kubelet, CrashLoopBackOff, helm install
   operations/leaked-credentials: >-
     leaked API key, compromised account, committed key, incident response, revoke, attacker,
     key in Git, key in a public repository, key in logs, stolen laptop
@@ -449,9 +470,9 @@ topics:
     old server, move packages from hex.pm, keep version history, self-hosted registry,
     Git dependencies, GitHub Packages
   operations/outbound: >-
-    HTTPS_PROXY, NO_PROXY, TLS inspection, MITM, outgoing connections, internet access, phone home,
-    telemetry, SSRF, behind a proxy, proxy authentication, cannot reach hex.pm, egress firewall,
-    analytics, usage data
+    HTTPS_PROXY, TLS inspection, MITM, outgoing connections, internet access, phone home, telemetry,
+    SSRF, behind a proxy, proxy authentication, cannot reach hex.pm, egress firewall, analytics,
+    usage data
   operations/ownership: takeover, claim, restore drill, stale copy, second writer
   operations/production: >-
     Ubuntu, Linux, systemd, VPS, EC2, bare metal, Caddy, automatic certificate, run in production,
@@ -463,7 +484,7 @@ topics:
     multi-region, second region, geo-replication, remote office, another site, data center, edge,
     latency, scale reads, standby, multiple regions, multiple data centers, multiple sites,
     close to CI, secondary, read-only node, distributed team
-  operations/remote-administration: hexhub login, CLI from a laptop, without SSH, remotely, HEXHUB_HUB
+  operations/remote-administration: hexhub login, CLI from a laptop, without SSH, remotely
   operations/remote-jobs: job attach, long-running, select a node
   operations/reverse-proxy: >-
     HTTPS, certificate, renew certificate, nginx, Caddy, HAProxy, behind a proxy, X-Forwarded-For,
@@ -479,20 +500,24 @@ topics:
     bucket, MinIO, AWS, IAM, where packages are stored, storage backend, quota, disk full,
     free disk space, CDN, compact, where files are stored, storage location, storage limit,
     limit space per organization, move to S3, encryption at rest, KMS, S3 errors, AccessDenied,
-    NoSuchBucket, SignatureDoesNotMatch, botocore, presigned URL, local disk
+    NoSuchBucket, SignatureDoesNotMatch, botocore, presigned URL, local disk, S3 outage, CloudFront,
+    uploaded files, tarball location
   operations/storage-verification: corrupt tarball, missing objects, damaged files, scrub, integrity
   operations/table-integrity: corrupt database, damaged tables, LMDB, rebuild
   operations/upgrade: >-
     update the hub, new HexHub version, roll back, downgrade, without downtime, release notes,
-    changelog, breaking changes, schema migration, latest HexHub, what changed, what is new,
-    skip versions, failed upgrade, backward compatibility
+    changelog, breaking changes, schema migration, latest HexHub, skip versions, failed upgrade,
+    backward compatibility, running version, check the version
 
-# Reference pages mention most terms in passing, so they rank below task pages, whose weight is 1.
+# Reference and specialist pages mention many terms in passing, so they rank below task pages,
+# whose weight is 1.
 page_weights:
   cli: 0.55
   configuration: 0.85
   performance: 0.8
   operations/background-tasks: 0.7
+  operations/ownership: 0.9
+  operations/remote-jobs: 0.75
   protocol/README: 0.6
   protocol/api: 0.6
   protocol/docs-archives: 0.6

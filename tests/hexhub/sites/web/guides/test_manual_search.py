@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from pathlib import Path
 from urllib.parse import quote
 
@@ -11,11 +12,12 @@ import yaml
 
 from hexhub.config.settings import declared
 from hexhub.errors import Unavailable
+from hexhub.search.sources import Item
 from hexhub.sites.web.guides import manual, manual_search
 from hexhub.sites.web.guides.manual_search import vocabulary
 from hexhub.sites.web.guides.manual_search.index import Index, split_words
 from hexhub.sites.web.guides.manual_search.query import SYNONYM_WORDS_MAX, WORDS_MAX
-from hexhub.sites.web.guides.manual_search.ranking import RESULTS_MAX
+from hexhub.sites.web.guides.manual_search.ranking import RESULTS_MAX, Searcher
 from tests.hexhub.browser import Browser
 
 QUESTIONS = Path(__file__).with_name("manual_search_questions.yaml")
@@ -88,7 +90,7 @@ def test_vocabulary_has_only_terms_that_can_match():
         assert all(map(split_words, targets)), targets
         assert all(0 < len(split_words(term)) <= SYNONYM_WORDS_MAX for term in terms), terms
     for page, topics in content.topics.items():
-        assert all(map(split_words, topics)), page
+        assert all(set(split_words(topic)) - content.stop_words for topic in topics), page
 
 
 @pytest.mark.parametrize(
@@ -107,13 +109,35 @@ async def test_word_forms_synonyms_and_misspellings_match(query, page):
     assert page in await top_pages(query)
 
 
-async def test_an_error_is_found_at_the_end_of_long_output():
+async def test_an_error_is_found_at_the_end_of_long_output(hub):
     progress = "".join(f"* Getting library{number} 1.{number}.0\n" for number in range(60))
     error = (
         "fatal: could not read Username for 'https://hub.example.org': terminal prompts disabled"
     )
-    hits = await manual_search.search(progress + error)
-    assert "/help/manual/gleam#troubleshooting" in [hit.ref for hit in hits[:3]]
+    response = await Browser(hub).get(f"/help?q={quote(progress + error)}")
+    results = response.text.partition("Search results")[2]
+    assert "/help/manual/gleam#troubleshooting" in re.findall('href="([^"]+)"', results)[:3]
+
+
+async def test_package_names_and_urls_in_client_output_do_not_select_a_page():
+    output = (
+        "Resolving Hex dependencies...\nUnchanged:\n  opentelemetry 1.4.0\n  prometheus 4.1.0\n"
+        "* Getting opentelemetry (Hex package)\n  Request failed (403)\n** (Mix) Package fetch "
+        "failed and no cached copy available (https://grafana.example.org/tarballs/a-1.0.0.tar)"
+    )
+    pages = [page_of(hit) for hit in await manual_search.search(output)]
+    assert pages[0] == "developers"
+    assert "monitoring/README" not in pages
+
+
+def test_release_notes_rank_below_a_page_with_the_same_text():
+    def page(name, heading):
+        return [Item(name, name, name, "Intro."), Item(name, f"{name}#a", heading, "Set a quota.")]
+
+    pages = {"upgrade": page("upgrade", "Upgrade to 0.4.0"), "disk": page("disk", "Limit a b c d")}
+    pages |= {name: [Item(name, name, name, "Other text.")] for name in "xyz"}
+    hits = Searcher(pages, vocabulary.load()).search("quota")
+    assert [hit.ref for hit in hits] == ["disk#a", "upgrade#a"]
 
 
 async def test_each_page_is_listed_once_and_task_pages_precede_the_reference():
