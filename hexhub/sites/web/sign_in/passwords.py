@@ -66,6 +66,7 @@ async def change(call: Call) -> StreamResponse:
     user = await hub.store.revoke(
         users.use_password_link, call.origin, token_hash, hashed, call.now
     )
+    revoked = call.session is not None and call.actor.name == user.username
     call.session = None
     try:
         browser_sessions.check_csrf(call)
@@ -74,6 +75,10 @@ async def change(call: Call) -> StreamResponse:
         response = pages.page("sign_in/password_done.html", username=user.username, url=hub.url)
         browser_sessions.clear_session_cookie(call, response)
         return response
+    if revoked:
+        # The second factor's form must not bind its CSRF token to the session that just ended.
+        call.visitor = None
+        browser_sessions.ensure_visitor_cookie(call)
     back = return_paths.remembered(call)
     signed_in = await login.continue_sign_in(call, user.username, back, call.now)
     return_paths.forget(call, signed_in)

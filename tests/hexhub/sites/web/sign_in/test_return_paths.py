@@ -199,3 +199,15 @@ async def test_reauthentication_returns_to_the_consent_request(hub):
         form = await browser.get((await browser.post(action, csrf | fields)).location)
         back = urlsplit(form.form("/login/confirm").fields["return"])
         assert (back.path, dict(parse_qsl(back.query))) == (page, fields)
+
+
+async def test_a_signed_in_user_completes_a_reset_with_the_second_factor(hub):
+    browser = Browser(hub)
+    await browser.sign_in("mara", PASSWORD)
+    secret = await grants.second_factor(hub, "mara")
+    await browser.send(
+        f"/password/reset?return={quote(PRIVATE)}", "/password/reset", username="mara"
+    )
+    form = await browser.send(emailed(hub, "password_reset"), "/password/new", password=PASSWORD)
+    done = await browser.submit(form, "/login/code", code=grants.code(hub, secret))
+    assert done.location == PRIVATE
