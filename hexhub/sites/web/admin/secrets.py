@@ -8,6 +8,7 @@ from hexhub.domain.publishing import secret_scans
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Release
+from hexhub.sites.shared import visibility
 from hexhub.sites.web.admin import jobs, pipeline
 from hexhub.tasks.secret_scans import rescan_job
 
@@ -20,9 +21,11 @@ async def show(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         marked = list(secret_scans.flagged_scans(view))
     part, pager = pipeline.paged(call, marked, "/admin/secrets")
-    return pipeline.page(
-        "secrets.html", marked=part, pager_of=pager, mode=call.hub.access_settings.secret_scan
-    )
+    with call.hub.store.view() as view:
+        repositories = {row.repository for row in part}
+        hidden = {name for name in repositories if not visibility.may_see(view, call, name)}
+    mode = call.hub.access_settings.secret_scan
+    return pipeline.page("secrets.html", marked=part, hidden=hidden, pager_of=pager, mode=mode)
 
 
 @routes.post("/secrets/scan", allow=pipeline.WRITE_ACCESS)

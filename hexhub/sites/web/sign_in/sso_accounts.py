@@ -236,6 +236,15 @@ async def show(call: Call) -> StreamResponse:
     return _settings_page(call, None)
 
 
+def _unlink_problem(call: Call) -> str | None:
+    """The reason why the user cannot unlink their SSO identity, or None."""
+    if not call.hub.password_sign_in:
+        return "Only an administrator can unlink this account, because SSO is required to sign in."
+    if require_session(call)[0].password_hash is None:
+        return "Set a password first, so that you can still sign in."
+    return None
+
+
 def _settings_page(call: Call, wrong: str | None, status: int = 200) -> Response:
     settings, user = require_provider(call), require_session(call)[0]
     with call.hub.store.view() as view:
@@ -247,6 +256,7 @@ def _settings_page(call: Call, wrong: str | None, status: int = 200) -> Response
         status=status,
         provider=settings,
         identity=identity,
+        unlink_problem=_unlink_problem(call),
         wrong=wrong,
     )
 
@@ -256,13 +266,8 @@ async def unlink(call: Call) -> StreamResponse:
     """Unlink the identity and revoke all sessions, since any of them may have used it."""
     require_provider(call)
     user = require_session(call)[0]
-    if not call.hub.password_sign_in:
-        message = (
-            "Only an administrator can unlink this account, because SSO is required to sign in."
-        )
-        return _settings_page(call, message, 422)
-    if user.password_hash is None:
-        return _settings_page(call, "Set a password first, so that you can still sign in.", 422)
+    if problem := _unlink_problem(call):
+        return _settings_page(call, problem, 422)
     try:
         await call.hub.store.revoke(identities.unlink_own, call.origin, user.username, call.now)
     except Invalid as error:

@@ -144,7 +144,9 @@ async def test_an_account_without_a_password_can_be_deleted_by_its_owner(hub, ac
 
 async def test_nobody_unlinks_the_only_way_in(hub, acme, browser):
     await visit(browser, acme)
-    page = await browser.send("/dashboard/sso", "/dashboard/sso/unlink")
+    page = await browser.get("/dashboard/sso")
+    assert "/dashboard/sso/unlink" not in [form.action for form in page.forms()]
+    page = await browser.post("/dashboard/sso/unlink", page.form("/logout").fields)
     assert page.status == 422
     assert "Only an administrator can unlink this account" in page.text
 

@@ -187,7 +187,9 @@ async def test_an_account_is_linked_and_unlinked_from_its_own_page(hub, acme, br
 
 async def test_who_has_no_password_cannot_lock_themselves_out(hub, acme, browser):
     await visit(browser, acme)
-    page = await browser.send("/dashboard/sso", "/dashboard/sso/unlink")
+    page = await browser.get("/dashboard/sso")
+    assert "/dashboard/sso/unlink" not in [form.action for form in page.forms()]
+    page = await browser.post("/dashboard/sso/unlink", page.form("/logout").fields)
     assert page.status == 422
     assert "Set a password first" in page.text
     assert rows(hub, Identity)
