@@ -313,11 +313,13 @@ def _split(text: str) -> tuple[str, str | None]:
 
 
 @asynccontextmanager
-async def running(folder: Path, *, face: str = "hot", **settings: str) -> AsyncIterator[TestHub]:
+async def running(
+    folder: Path, *, face: str = "hot", listen_on: int = 0, **settings: str
+) -> AsyncIterator[TestHub]:
     """A hub on a free port with these settings (names of docs/configuration.md, in lower case).
 
     `face`: `hot`; `cold`, without the cache; or `readers`, where a process of its own answers
-    what the cache may, and this one accepts no connections.
+    what the cache may, and this one accepts no connections. `listen_on` is a fixed port.
     """
     environ = {
         "DATA_DIR": str(folder / "data"),
@@ -342,7 +344,7 @@ async def running(folder: Path, *, face: str = "hot", **settings: str) -> AsyncI
         runner = ServerRunner(server)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
-        sock = stack.enter_context(bind("127.0.0.1", 0))
+        sock = stack.enter_context(bind("127.0.0.1", listen_on))
         listening = serving.Frontend(SettingsReloader(loaded), sock, metrics, log)
         readers = serving.create_readers(listening, hub, server)
         if readers is None:
