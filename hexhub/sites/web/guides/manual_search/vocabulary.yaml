@@ -427,9 +427,8 @@ topics:
   operations/background-tasks: periodic jobs, scheduler, task failed
   operations/backup: >-
     disaster recovery, scheduled backups, verify backup, test restore, passphrase, encrypted backup,
-    data loss, lost server, new machine, export all data, what to back up, restore failed,
-    move to a new server, snapshot, backup retention, backup contents, online backup, hot backup,
-    export all packages
+    data loss, lost server, new machine, export all data, restore failed, move to a new server,
+    snapshot, backup retention, backup contents, online backup, hot backup, export all packages
   operations/cluster: >-
     cluster, three nodes, add node, join, remove node, replace node, node failure, dead node,
     quorum, Raft, leader, replication, rolling restart, drain, maintenance, discovery,
