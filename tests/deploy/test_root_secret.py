@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import re
 import shlex
+import shutil
 
 import pytest
 
@@ -23,7 +24,7 @@ class Release:
         self.namespace = namespace
 
     def helm(self, verb, *options, code=0):
-        return self.namespace.run("helm", verb, "hexhub", *options, code=code)
+        return self.namespace.run("helm", *verb.split(), "hexhub", *options, code=code)
 
     def upgrade(self, *options, code=0):
         return self.helm("upgrade", CHART, *options, code=code)
@@ -34,6 +35,9 @@ class Release:
     def rotate(self):
         data = {"secret_key_base": base64.b64encode(NEW.encode()).decode()}
         assert self.namespace.patch("secrets/hexhub", {"data": data})
+
+    def detach(self):
+        self.namespace.run("kubectl", "annotate", "secret", "hexhub", "hexhub/detached=true")
 
     def create_secret(self, name, value):
         literal = f"--from-literal=secret_key_base={value}"
@@ -64,10 +68,21 @@ def client_side(namespace):
     return ["--server-side=false"] if supported else []
 
 
+@pytest.fixture
+def pinning_chart(client_side, tmp_path):
+    """The chart as Helm 3 renders it, on any Helm version."""
+    if not client_side:
+        return CHART
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    helpers = chart / "templates/_secrets.tpl"
+    helpers.write_text(helpers.read_text().replace('hasPrefix "v3."', 'hasPrefix "v"'))
+    return chart
+
+
 @pytest.mark.parametrize("reuse", [[], ["--reuse-values"]], ids=["new values", "reused values"])
 @pytest.mark.parametrize("version", RELEASED)
 def test_an_upgrade_from_a_release_keeps_the_secret_and_restarts_pods(
-    release, released_charts, version, reuse
+    release, released_charts, client_side, version, reuse
 ):
     release.helm("install", released_charts[version])
     generated, pod = release.root_secret(), release.pod()
@@ -78,7 +93,7 @@ def test_an_upgrade_from_a_release_keeps_the_secret_and_restarts_pods(
     assert "WARNING: the image tag latest" in notes
     release.rotate()
     release.upgrade(*reuse)
-    release.helm("rollback", "2")
+    release.helm("rollback", "2", code=0 if client_side else 1)  # Helm 3 pins the Secret
     assert release.root_secret() == NEW
 
 
@@ -103,7 +118,9 @@ def test_no_operation_reverts_a_rotated_secret(release, client_side, patching):
 
 
 @pytest.mark.parametrize("generate", ["true", "false"])
-def test_a_given_secret_survives_and_a_retired_one_is_refused(release, released_charts, generate):
+def test_a_given_secret_survives_and_a_retired_one_is_refused(
+    release, released_charts, client_side, generate
+):
     given = f"--set=secrets.secretKeyBase={OLD},secrets.generate={generate}"
     release.helm("install", released_charts["0.3.0"], given, SMTP)
     release.upgrade("--reuse-values")
@@ -113,7 +130,7 @@ def test_a_given_secret_survives_and_a_retired_one_is_refused(release, released_
     assert "--set secrets.secretKeyBase=" in error
     assert not re.search(f"{OLD}|{NEW}", error)
     release.upgrade("--reuse-values", "--set=secrets.secretKeyBase=")
-    release.helm("rollback", "2")
+    release.helm("rollback", "2", code=0 if client_side else 1)  # Helm 3 pins the Secret
     assert release.root_secret() == release.mounted_secret() == NEW
 
 
@@ -122,7 +139,7 @@ def test_a_rollback_from_an_older_chart_keeps_the_secret(
     release, released_charts, client_side, patching
 ):
     if not client_side:
-        pytest.skip("Helm 3 cannot roll back to an older chart")
+        pytest.skip("Helm 3 pins the Secret, and never deletes it")
     options = client_side if patching == "client side" else []
     given = f"--set=secrets.secretKeyBase={OLD},secrets.generate=false"
     release.helm("install", released_charts["0.3.0"], given, *options)
@@ -133,6 +150,88 @@ def test_a_rollback_from_an_older_chart_keeps_the_secret(
         assert release.mounted_secret() == OLD, revision
     release.upgrade("--reset-values")
     assert release.root_secret() == OLD
+
+
+@pytest.mark.parametrize("generate", ["true", "false"])
+def test_helm_3_returns_to_an_older_chart(
+    release, released_charts, pinning_chart, client_side, generate
+):
+    given = f"--set=secrets.secretKeyBase={OLD},secrets.generate={generate}"
+    release.helm("install", released_charts["0.3.0"], given, SMTP, *client_side)
+    assert release.namespace.patch("secrets/hexhub", {"stringData": {"ca.pem": "added by hand"}})
+    secret, pod = release.namespace.secret("hexhub"), release.pod()
+    # The Ingress is valid for the chart, but not for the API server.
+    invalid = "--set=ingress.enabled=true,ingress.class=Not_Valid"
+    atomic = ("--atomic", "--timeout=1s")  # no pod becomes ready without a kubelet
+    error = release.helm("upgrade", pinning_chart, "--reuse-values", *atomic, invalid, code=1)
+    assert "Not_Valid" in error
+    assert "no Secret with the name" not in error
+    assert (release.namespace.secret("hexhub"), release.pod()) == (secret, pod)
+    for _ in range(2):
+        release.helm("upgrade", pinning_chart, "--reuse-values")
+    assert "resourceVersion" in release.helm("get manifest")
+    assert release.pod() != pod
+    release.helm("rollback", "1")
+    assert (release.namespace.secret("hexhub"), release.pod()) == (secret, pod)
+
+
+def test_a_pinned_secret_allows_rollbacks_until_it_is_rotated(
+    release, released_charts, pinning_chart, client_side
+):
+    release.helm("install", released_charts["0.3.0"], SMTP, *client_side)
+    generated = release.root_secret()
+    upgrade = ("upgrade", pinning_chart, "--reuse-values")
+    release.helm(*upgrade)
+    pod = release.pod()
+    for operation in (
+        (*upgrade, "--force", "--set=secrets.settings.SMTP_URL=smtp://other"),
+        ("rollback", "2"),
+        ("rollback", "1"),
+        ("rollback", "3", "--force"),
+    ):
+        release.helm(*operation)
+        assert release.root_secret() == generated, operation
+    release.rotate()
+    for options in ((), ("--force",), ("--no-hooks",)):
+        assert "the object has been modified" in release.helm("rollback", "2", *options, code=1)
+        assert (release.root_secret(), release.pod()) == (NEW, pod)
+    for operation in (
+        (*upgrade, "--force"),
+        upgrade,
+        ("rollback",),
+        ("uninstall",),
+        ("install", pinning_chart, *client_side),
+    ):
+        release.helm(*operation)
+        assert release.root_secret() == NEW, operation
+
+
+@pytest.mark.parametrize("annotated", [True, False])
+def test_pinning_protects_an_unprotected_secret(
+    release, released_charts, pinning_chart, client_side, annotated
+):
+    given = f"--set=secrets.secretKeyBase={OLD},secrets.generate=false"
+    release.helm("install", released_charts["0.3.0"], given, *client_side)
+    if annotated:
+        keep = "helm.sh/resource-policy=keep"
+        release.namespace.run("kubectl", "annotate", "secret", "hexhub", keep)
+    release.helm("upgrade", pinning_chart, "--reuse-values")
+    release.helm("rollback", "2", code=0 if annotated else 1)
+    release.helm("upgrade", pinning_chart, "--reset-values")
+    release.helm("uninstall")
+    assert release.root_secret() == OLD
+
+
+def test_a_detached_secret_allows_rollbacks_after_a_rotation(
+    release, released_charts, pinning_chart, client_side
+):
+    release.helm("install", released_charts["0.3.0"], *client_side)
+    release.helm("upgrade", pinning_chart)
+    release.detach()
+    release.helm("upgrade", pinning_chart)
+    release.rotate()
+    release.helm("rollback", "3", "--force")
+    assert release.root_secret() == NEW
 
 
 def test_an_upgrade_without_hooks_keeps_the_secret(release, released_charts):
@@ -183,6 +282,7 @@ def test_a_deleted_secret_is_not_generated_again(release):
 
 def test_removed_secret_settings_are_deleted(release, released_charts):
     release.helm("install", released_charts["0.3.0"], SMTP)
+    release.detach()
     release.run_advice(release.upgrade("--reuse-values"), "patch")
     assert list(release.namespace.secret("hexhub")) == ["secret_key_base"]
     release.upgrade("--reuse-values", "--set=secrets.settings.CHAT_HOOK=https://chat")

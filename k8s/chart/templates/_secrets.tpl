@@ -35,6 +35,18 @@ true
 {{- end -}}
 {{- end }}
 
+{{/* Non-empty if the Secret NAME stays in the release, which took it over from an older chart. */}}
+{{- define "hexhub.secretIsPinned" -}}
+{{- if and (hasPrefix "v3." .Capabilities.HelmVersion.Version) (not .Values.secrets.existing) -}}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace .Values.name -}}
+{{- $annotations := dig "metadata" "annotations" dict $secret -}}
+{{- $isOwned := eq (get $annotations "meta.helm.sh/release-name") .Release.Name -}}
+{{- if and $isOwned (dig "data" "secret_key_base" "" $secret | b64dec | trim) (not (hasKey $annotations "hexhub/detached")) -}}
+true
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{- define "hexhub.fallbackSecret" -}}
 {{ .Values.name }}-root-secret-fallback
 {{- end }}

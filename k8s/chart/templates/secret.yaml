@@ -4,7 +4,7 @@ them. This hook creates its Secret, and is not rendered again while that Secret 
 */ -}}
 {{- include "hexhub.checkRootSecret" . }}
 {{- $stored := include "hexhub.storedRootSecret" (list .Release.Namespace .Values.name) }}
-{{- if and (not .Values.secrets.existing) (or (not $stored) (include "hexhub.secretIsUnprotected" .)) }}
+{{- if and (not .Values.secrets.existing) (not (include "hexhub.secretIsPinned" .)) (or (not $stored) (include "hexhub.secretIsUnprotected" .)) }}
 {{- if not .Values.secrets.generate }}
 # A template: put 64 random hex digits here (openssl rand -hex 32) before the first apply, and keep a
 # copy where the cluster cannot lose it. Nodes refuse to start with another one later.
