@@ -163,7 +163,7 @@ def test_what_kubernetes_lets_nobody_change_is_as_released() -> None:
     ]
     assert made["Service", "hexhub-peers"]["spec"]["clusterIP"] == "None"
     assert made["Secret", "hexhub"]["type"] == "Opaque"
-    assert {name for _, name in made} == {"hexhub", "hexhub-peers"}
+    assert {name for _, name in made} == {"hexhub", "hexhub-peers", "hexhub-root-secret-fallback"}
 
 
 def test_backup_values_become_settings_and_open_the_port():

@@ -16,6 +16,7 @@ pytestmark = pytest.mark.release
 
 OLD, NEW = "0a" * 32, "1b" * 32
 RELEASED = ("0.1.0", "0.2.0", "0.3.0")
+FALLBACK = "hexhub-root-secret-fallback"
 SMTP = "--set=secrets.settings.SMTP_URL=smtp://mail"
 
 
@@ -243,6 +244,42 @@ def test_an_upgrade_without_hooks_keeps_the_secret(release, released_charts):
     assert release.root_secret() == OLD
 
 
+@pytest.mark.parametrize("patching", ["default", "client side"])
+def test_an_installation_without_hooks_has_a_root_secret(release, client_side, patching):
+    options = client_side if patching == "client side" else []
+    release.helm("install", CHART, "--no-hooks", *options)
+    generated = release.mounted_secret()
+    assert re.fullmatch("[0-9a-f]{64}", generated)
+    for values in (f"secretKeyBase={OLD}", "existing=hexhub"):
+        assert "would replace it" in release.upgrade(f"--set=secrets.{values}", code=1)
+    for operation in (
+        ("upgrade", CHART, "--no-hooks"),
+        ("uninstall",),
+        ("install", CHART, "--no-hooks", *options),
+        ("upgrade", CHART),
+    ):
+        release.helm(*operation)
+        assert release.namespace.secret(FALLBACK) == {"secret_key_base": generated}, operation
+    assert release.root_secret() == generated
+    release.rotate()
+    release.helm("rollback", "1", "--force", *client_side)
+    assert release.root_secret() == release.mounted_secret() == NEW
+
+
+def test_the_fallback_copy_follows_the_root_secret(release):
+    release.helm("install", CHART)
+    pod = release.pod()
+    assert release.namespace.secret(FALLBACK) == release.namespace.secret("hexhub")
+    release.upgrade("--set=secrets.existing=hexhub")
+    release.helm("rollback", "1")
+    release.rotate()
+    release.upgrade("--reset-values")
+    assert release.namespace.secret(FALLBACK) == {"secret_key_base": NEW}
+    assert release.pod() == pod
+    release.helm("uninstall")
+    assert (release.root_secret(), release.namespace.secret(FALLBACK)) == (NEW, {})
+
+
 def test_an_older_chart_can_be_installed_again(release, released_charts):
     given = f"--set=secrets.secretKeyBase={OLD},secrets.generate=false"
     release.helm("install", released_charts["0.3.0"], given)
@@ -274,7 +311,11 @@ def test_pods_are_not_moved_to_another_root_secret(release):
 
 def test_a_deleted_secret_is_not_generated_again(release):
     release.helm("install", CHART)
+    generated = release.root_secret()
     release.namespace.run("kubectl", "delete", "secret", "hexhub")
+    release.upgrade()
+    assert release.root_secret() == generated
+    release.namespace.run("kubectl", "delete", "secret", "hexhub", FALLBACK)
     assert "Restore it from your copy" in release.upgrade(code=1)
     release.upgrade(f"--set=secrets.secretKeyBase={OLD}")
     assert release.root_secret() == OLD

@@ -51,16 +51,26 @@ true
 {{ .Values.name }}-root-secret-fallback
 {{- end }}
 
+{{/* A root secret for a new hub. Every template of one operation gets the same value. */}}
+{{- define "hexhub.generatedRootSecret" -}}
+{{- if and .Values.secrets.generate (not (include "hexhub.mountedSecret" .)) -}}
+{{- if not (hasKey .Release "rootSecret") }}{{ $_ := set .Release "rootSecret" (randBytes 48 | sha256sum) }}{{ end -}}
+{{ .Release.rootSecret }}
+{{- end -}}
+{{- end }}
+
 {{/*
-A copy of the root secret, for a release in which Helm can still delete the Secret NAME. A rollback to
-an older chart with `generate: false` removes that Secret's protection, and a rollback from there deletes
-it. So does an upgrade from there with --no-hooks. Pods read the copy only while NAME is missing.
+A copy of the root secret, for a release in which the Secret NAME can be missing. An installation with
+--no-hooks does not create it. A rollback to an older chart with `generate: false` removes its protection,
+and a rollback from there deletes it. So does an upgrade from there with --no-hooks. Pods read the copy
+only while NAME is missing.
 */}}
 {{- define "hexhub.fallbackRootSecret" -}}
 {{- if not .Values.secrets.existing -}}
 {{- $copy := include "hexhub.storedRootSecret" (list .Release.Namespace (include "hexhub.fallbackSecret" .)) -}}
-{{- if or $copy (not .Values.secrets.generate) (include "hexhub.secretIsUnprotected" .) -}}
-{{ include "hexhub.storedRootSecret" (list .Release.Namespace .Values.name) | default .Values.secrets.secretKeyBase | default $copy }}
+{{- $stored := include "hexhub.storedRootSecret" (list .Release.Namespace .Values.name) -}}
+{{- if or $copy (not $stored) (not .Values.secrets.generate) (include "hexhub.secretIsUnprotected" .) -}}
+{{ $stored | default .Values.secrets.secretKeyBase | default $copy | default (include "hexhub.generatedRootSecret" .) }}
 {{- end -}}
 {{- end -}}
 {{- end }}
@@ -80,12 +90,16 @@ it. So does an upgrade from there with --no-hooks. Pods read the copy only while
 {{- with $mounted := include "hexhub.mountedSecret" . -}}
 {{- $current := include "hexhub.storedRootSecret" (list $namespace $mounted) -}}
 {{- $next := $stored | default $given | default (include "hexhub.fallbackRootSecret" $) -}}
-{{- if and $current $next (ne $current $next) -}}
+{{- $fallback := include "hexhub.fallbackSecret" $ -}}
+{{- $copy := include "hexhub.storedRootSecret" (list $namespace $fallback) -}}
+{{- if and $copy (not $current) (eq $mounted $.Values.name) (ne $copy (trim $next)) -}}
+{{- fail (printf "The Secret %s is missing, so the pods use the root secret in the Secret %s, and these values would replace it. Put the current root secret into FILE, and first run: kubectl -n %s create secret generic %s --from-file=secret_key_base=FILE" $mounted $fallback $namespace $mounted) -}}
+{{- else if and $current $next (ne $current $next) -}}
 {{- fail (printf "The pods use the root secret in the Secret %s, and the Secret %s would give them another one. To keep it, add --set secrets.existing=%s. If you rotated the root secret, first update or delete the Secret %s." $mounted $name $mounted $mounted) -}}
 {{- else if and $current (not $next) (not $.Values.secrets.existing) -}}
 {{- fail (printf "The pods use the root secret in the Secret %s, but these values do not name it. Add --set secrets.existing=%s, or --reuse-values." $mounted $mounted) -}}
 {{- else if and (not $next) $.Values.secrets.generate (not $.Values.secrets.existing) -}}
-{{- fail (printf "The Secret %s has no root secret, and a new one could not decrypt the data of this hub. Restore it from your copy: kubectl -n %s create secret generic %s --from-file=secret_key_base=FILE. If the hub was installed with --no-hooks and never started, put the output of `openssl rand -hex 32` into FILE." $name $namespace $name) -}}
+{{- fail (printf "The Secret %s has no root secret, and a new one could not decrypt the data of this hub. Restore it from your copy: kubectl -n %s create secret generic %s --from-file=secret_key_base=FILE." $name $namespace $name) -}}
 {{- end -}}
 {{- end -}}
 {{- end }}

@@ -28,5 +28,5 @@ type: Opaque
 data: {{ toJson . }}
 {{- end }}
 stringData:
-  secret_key_base: {{ .Values.secrets.secretKeyBase | default (include "hexhub.fallbackRootSecret" .) | default (ternary (randBytes 48 | sha256sum) "" (not (empty .Values.secrets.generate))) | quote }}
+  secret_key_base: {{ .Values.secrets.secretKeyBase | default (include "hexhub.fallbackRootSecret" .) | quote }}
 {{- end }}
