@@ -173,3 +173,14 @@ def test_the_documented_values_render(render):
     assert examples
     for values in examples:
         assert pod(render(values))
+
+
+def test_subcharts_generate_different_root_secrets(run, tmp_path):
+    names = ("staging", "production")
+    hubs = [{"name": "hexhub", "version": "*", "alias": name} for name in names]
+    parent = {"apiVersion": "v2", "name": "hubs", "version": "1.0.0", "dependencies": hubs}
+    shutil.copytree(CHART, tmp_path / "hubs/charts/hexhub")
+    (tmp_path / "hubs/Chart.yaml").write_text(json.dumps(parent))
+    values = [f"--set={name}.name={name}" for name in names]
+    manifests = run("helm", "template", tmp_path / "hubs", *values)
+    assert len(set(re.findall(r'secret_key_base: "([0-9a-f]{64})"', manifests))) == len(names)

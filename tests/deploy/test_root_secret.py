@@ -9,6 +9,7 @@ import shutil
 
 import pytest
 
+from tests.deploy import manual
 from tests.deploy.kubelet import secret_files
 from tests.deploy.test_chart import CHART
 
@@ -25,6 +26,9 @@ class Release:
         self.namespace = namespace
 
     def helm(self, verb, *options, code=0):
+        if verb in ("install", "upgrade"):
+            # Downloading the schemas takes most of Helm's time. The API server still validates.
+            options = (*options, "--disable-openapi-validation")
         return self.namespace.run("helm", *verb.split(), "hexhub", *options, code=code)
 
     def upgrade(self, *options, code=0):
@@ -38,7 +42,8 @@ class Release:
         assert self.namespace.patch("secrets/hexhub", {"data": data})
 
     def detach(self):
-        self.namespace.run("kubectl", "annotate", "secret", "hexhub", "hexhub/detached=true")
+        rotation = manual.blocks("operations/kubernetes.md", "Rotate the root secret")[0]
+        self.namespace.run(*shlex.split(rotation.splitlines()[0]))
 
     def create_secret(self, name, value):
         literal = f"--from-literal=secret_key_base={value}"
@@ -46,7 +51,12 @@ class Release:
 
     def run_advice(self, text, verb):
         (command,) = re.findall(rf"kubectl -n \S+ {verb} .*", text)
-        self.namespace.run(*shlex.split(command))
+        self.namespace.run("bash", "-ec", command)
+
+    def protect_pinned_secret(self):
+        """Helm 3 requires this before the values stop containing an unprotected root secret."""
+        error = self.upgrade("--reuse-values", "--set=secrets.secretKeyBase=", code=1)
+        self.run_advice(error, "annotate")
 
     def pod(self):
         return self.namespace.get("statefulsets/hexhub")["spec"]["template"]
@@ -120,16 +130,20 @@ def test_no_operation_reverts_a_rotated_secret(release, client_side, patching):
 
 @pytest.mark.parametrize("generate", ["true", "false"])
 def test_a_given_secret_survives_and_a_retired_one_is_refused(
-    release, released_charts, client_side, generate
+    release, released_charts, client_side, generate, tmp_path
 ):
     given = f"--set=secrets.secretKeyBase={OLD},secrets.generate={generate}"
     release.helm("install", released_charts["0.3.0"], given, SMTP)
     release.upgrade("--reuse-values")
     assert release.namespace.secret("hexhub") == {"secret_key_base": OLD, "SMTP_URL": "smtp://mail"}
-    release.rotate()
+    error = release.upgrade("--reuse-values", f"--set=secrets.secretKeyBase={NEW}", code=1)
+    (tmp_path / "new").write_text(NEW)
+    release.run_advice(error.replace("FILE", str(tmp_path / "new")), "create")
     error = release.upgrade("--reuse-values", code=1)
     assert "--set secrets.secretKeyBase=" in error
     assert not re.search(f"{OLD}|{NEW}", error)
+    if generate == "false" and not client_side:
+        release.protect_pinned_secret()
     release.upgrade("--reuse-values", "--set=secrets.secretKeyBase=")
     release.helm("rollback", "2", code=0 if client_side else 1)  # Helm 3 pins the Secret
     assert release.root_secret() == release.mounted_secret() == NEW
@@ -207,39 +221,26 @@ def test_a_pinned_secret_allows_rollbacks_until_it_is_rotated(
         assert release.root_secret() == NEW, operation
 
 
-@pytest.mark.parametrize("annotated", [True, False])
-def test_pinning_protects_an_unprotected_secret(
-    release, released_charts, pinning_chart, client_side, annotated
-):
+def test_detaching_protects_a_pinned_secret(release, released_charts, pinning_chart, client_side):
     given = f"--set=secrets.secretKeyBase={OLD},secrets.generate=false"
     release.helm("install", released_charts["0.3.0"], given, *client_side)
-    if annotated:
-        keep = "helm.sh/resource-policy=keep"
-        release.namespace.run("kubectl", "annotate", "secret", "hexhub", keep)
     release.helm("upgrade", pinning_chart, "--reuse-values")
-    release.helm("rollback", "2", code=0 if annotated else 1)
-    release.helm("upgrade", pinning_chart, "--reset-values")
-    release.helm("uninstall")
-    assert release.root_secret() == OLD
-
-
-def test_a_detached_secret_allows_rollbacks_after_a_rotation(
-    release, released_charts, pinning_chart, client_side
-):
-    release.helm("install", released_charts["0.3.0"], *client_side)
-    release.helm("upgrade", pinning_chart)
+    release.helm("rollback", "2")
+    assert "would delete" in release.helm("upgrade", pinning_chart, "--reset-values", code=1)
     release.detach()
-    release.helm("upgrade", pinning_chart)
+    release.helm("upgrade", pinning_chart, "--reset-values")
     release.rotate()
-    release.helm("rollback", "3", "--force")
-    assert release.root_secret() == NEW
+    release.helm("rollback", "4", "--force")
+    assert release.root_secret() == release.mounted_secret() == NEW
 
 
-def test_an_upgrade_without_hooks_keeps_the_secret(release, released_charts):
+def test_an_upgrade_without_hooks_keeps_the_secret(release, released_charts, client_side):
     given = f"--set=secrets.secretKeyBase={OLD},secrets.generate=false"
     release.helm("install", released_charts["0.3.0"], given, SMTP)
     release.upgrade("--reuse-values", "--no-hooks")
     assert release.mounted_secret() == OLD
+    if not client_side:
+        release.protect_pinned_secret()
     release.upgrade("--reuse-values", "--set=secrets.secretKeyBase=")
     assert release.root_secret() == OLD
 
@@ -321,7 +322,7 @@ def test_a_deleted_secret_is_not_generated_again(release):
     assert release.root_secret() == OLD
 
 
-def test_removed_secret_settings_are_deleted(release, released_charts):
+def test_secret_settings_move_between_secrets(release, released_charts):
     release.helm("install", released_charts["0.3.0"], SMTP)
     release.detach()
     release.run_advice(release.upgrade("--reuse-values"), "patch")
@@ -330,6 +331,10 @@ def test_removed_secret_settings_are_deleted(release, released_charts):
     assert len(release.namespace.secret("hexhub-secret-settings")) == 2
     release.helm("rollback", "2")
     assert release.namespace.secret("hexhub-secret-settings") == {"SMTP_URL": "smtp://mail"}
+    existing = ("--reuse-values", "--set=secrets.existing=hexhub")
+    release.run_advice(release.upgrade(*existing, code=1), "patch")
+    release.upgrade(*existing)
+    assert release.namespace.secret("hexhub")["SMTP_URL"] == "smtp://mail"
 
 
 def test_a_release_never_contains_the_restore_job(release):

@@ -25,7 +25,7 @@
 {{- end }}
 
 {{/*
-Non-empty if this upgrade would delete the Secret NAME. Charts before 0.4.0 rendered it as a part
+Non-empty if Helm can delete the Secret NAME. Charts before 0.4.0 rendered it as a part
 of the release, and with `generate: false` did not mark it as retained.
 */}}
 {{- define "hexhub.secretIsUnprotected" -}}
@@ -51,11 +51,12 @@ true
 {{ .Values.name }}-root-secret-fallback
 {{- end }}
 
-{{/* A root secret for a new hub. Every template of one operation gets the same value. */}}
+{{/* A root secret for a new hub. Every template gets the same value, but subcharts share .Release. */}}
 {{- define "hexhub.generatedRootSecret" -}}
 {{- if and .Values.secrets.generate (not (include "hexhub.mountedSecret" .)) -}}
-{{- if not (hasKey .Release "rootSecret") }}{{ $_ := set .Release "rootSecret" (randBytes 48 | sha256sum) }}{{ end -}}
-{{ .Release.rootSecret }}
+{{- $key := print "rootSecret/" .Values.name -}}
+{{- if not (hasKey .Release $key) }}{{ $_ := set .Release $key (randBytes 48 | sha256sum) }}{{ end -}}
+{{ get .Release $key }}
 {{- end -}}
 {{- end }}
 
@@ -82,10 +83,10 @@ only while NAME is missing.
 {{- $stored := include "hexhub.storedRootSecret" (list $namespace $name) -}}
 {{- $given := ternary "" (trim (.Values.secrets.secretKeyBase | default "")) (not (empty .Values.secrets.existing)) -}}
 {{- if and $given $stored (ne $given $stored) -}}
-{{- fail (printf "secrets.secretKeyBase differs from the root secret in the Secret %s, which Helm never replaces. To use the stored one, add --set secrets.secretKeyBase= and remove the value from your files. After a rotation, first write the new root secret to that Secret: see \"Rotate the root secret\" in docs/operations/kubernetes.md. For a new hub without data, first delete that Secret." $name) -}}
+{{- fail (printf "secrets.secretKeyBase differs from the root secret in the Secret %[2]s, which Helm never replaces. If the value is retired, add --set secrets.secretKeyBase= and remove it from your files. For a new hub without data, first delete that Secret. If you just rotated to this value, put it into FILE, and first run: kubectl -n %[1]s create secret generic %[2]s --from-file=secret_key_base=FILE --dry-run=client -o json | kubectl -n %[1]s patch secret %[2]s --patch-file /dev/stdin" $namespace $name) -}}
 {{- end -}}
 {{- if and (include "hexhub.secretIsUnprotected" .) (not $given) -}}
-{{- fail (printf "This upgrade would delete the Secret %s, which contains the root secret. First run: kubectl -n %s annotate secret %s helm.sh/resource-policy=keep" .Values.name $namespace .Values.name) -}}
+{{- fail (printf "This upgrade, or a later uninstallation, would delete the Secret %s, which contains the root secret. First run: kubectl -n %s annotate secret %s helm.sh/resource-policy=keep" .Values.name $namespace .Values.name) -}}
 {{- end -}}
 {{- with $mounted := include "hexhub.mountedSecret" . -}}
 {{- $current := include "hexhub.storedRootSecret" (list $namespace $mounted) -}}

@@ -10,7 +10,10 @@ kind: Secret
 metadata:
   name: {{ .Values.name }}
   labels: {app.kubernetes.io/name: {{ .Values.name }}}
+{{- /* Adding the annotation would change the Secret, and so prevent a rollback to this revision. */}}
+{{- if not (include "hexhub.secretIsUnprotected" .) }}
   annotations: {helm.sh/resource-policy: keep}
+{{- end }}
   resourceVersion: {{ $secret.metadata.resourceVersion | quote }}
 type: Opaque
 {{- /* With `data`, a rollback to an older chart would delete the keys that were added by hand. */}}
