@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import Any
 
 import click
+import msgspec
 
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.cli.remote import credentials, oauth
@@ -20,14 +21,15 @@ from hexhub.formats.control_characters import for_terminal
 @click.command()
 @click.argument("url", required=False)
 @click.option("--read-only", is_flag=True, help="Request `admin:read` instead of `admin`.")
+@click.option("--default", is_flag=True, help="Use this hub for commands that name no target.")
 @as_json
 @click.pass_obj
-def login(options: Options, url: str | None, read_only: bool, as_json: bool) -> None:
+def login(options: Options, url: str | None, read_only: bool, default: bool, as_json: bool) -> None:
     """Log in to a hub as an administrator.
 
     Prints a link to approve in a browser on any device, then stores the credentials. URL defaults
-    to --hub. On a machine without a node, other commands then use this hub. With a local node or
-    several logins, select the hub with --hub or HEXHUB_HUB.
+    to --hub. Other commands use the login when --hub or HEXHUB_HUB selects the hub. With
+    --default, commands and scripts also use it while this machine has no node.
     """
     client = _create_client(options, url)
     with closing(client.connection) as connection:
@@ -41,9 +43,11 @@ def login(options: Options, url: str | None, read_only: bool, as_json: bool) -> 
         created = oauth.wait_for_approval(connection, pending)
         try:
             identity = _read_identity(client, created)
+            if default:
+                credentials.clear_defaults(except_url=client.url)
             with client.credentials.lock():
                 previous = client.credentials.read()
-                client.credentials.write(created)
+                client.credentials.write(msgspec.structs.replace(created, default=default))
         except Failed:
             _revoke_unused(client, created)
             raise
@@ -51,10 +55,9 @@ def login(options: Options, url: str | None, read_only: bool, as_json: bool) -> 
             _revoke_unused(client, previous)
     text = f"Logged in to {client.url} as {identity['username']} ({identity['permission']})"
     show(identity | {"hub": client.url}, as_json, text)
-    if _is_default(client.url):
-        _note("This machine has no node, so commands now use this hub.")
-    else:
-        _note(f"To use this hub, pass --hub {client.url} or set HEXHUB_HUB.")
+    if previous is not None and previous.default and not default:
+        _note("This is no longer the default hub, because you logged in without --default.")
+    _note(_describe_selection(client.url, default))
     _warn_about_key()
 
 
@@ -118,12 +121,16 @@ def whoami(options: Options, as_json: bool) -> None:
     show(value | {"hub": hub}, as_json, "\n".join(lines))
 
 
-def _is_default(url: str) -> bool:
-    """Whether a command without options would use this hub because of its login."""
+def _describe_selection(url: str, default: bool) -> str:
+    """Explain how later commands in this shell select the hub."""
+    advice = f"To use this hub, pass --hub {url} or set HEXHUB_HUB."
+    if not default:
+        return advice
     options = Options(None, None)
-    with suppress(Failed):  # another login's file is unreadable
-        options.select_login()
-    return options.login_hub == url
+    options.select_default_hub()
+    if options.default_hub == url:
+        return "Commands and scripts that name no target now use this hub."
+    return f"A local node or an environment variable takes precedence over --default. {advice}"
 
 
 def _create_client(options: Options, url: str | None) -> HubClient:

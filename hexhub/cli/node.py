@@ -45,29 +45,27 @@ class Options:
     """The cluster member that handles the requests to a hub."""
     connects: bool = True
     """Whether the command needs a running node."""
-    login_hub: str = ""
-    """The hub that a stored login selects on a machine without a node."""
+    default_hub: str = ""
+    """The hub of `login --default`, if this command uses it."""
 
-    def select_login(self) -> None:
-        """Select the hub of the only stored login, unless another target may be intended."""
+    def select_default_hub(self) -> None:
+        """Select the hub of `login --default`, unless another target may be intended.
+
+        A login alone never selects a hub: a node that has yet to start leaves no trace, so a
+        script that waits for it would change that hub instead.
+        """
         # HEXHUB_API_KEY may belong to another hub, and must not be sent to this one.
         if self.hub is not None or "HEXHUB_HUB" in os.environ or os.environ.get("HEXHUB_API_KEY"):
             return
-        if self.data_dir or self.config_file:
+        if self.data_dir is not None or self.config_file is not None:
             return
-        if not os.path.isdir(credentials.credentials_directory()):
-            return
-        if any_node_exists(Shell(self.flags, None)):
-            return
-        urls = credentials.stored_urls()
-        if len(urls) == 1:
-            self.login_hub = urls[0]
-        elif urls:
-            click.echo(f"hexhub: select a login with --hub: {', '.join(urls)}", err=True)
+        urls = credentials.default_urls()
+        if len(urls) == 1 and not any_node_exists(Shell(self.flags, None)):
+            self.default_hub = urls[0]
 
     @property
     def is_remote(self) -> bool:
-        """Whether `--hub`, HEXHUB_HUB or a login selects a hub instead of the local node."""
+        """Whether `--hub`, HEXHUB_HUB or `login --default` selects a hub."""
         return bool(self._selected_hub)
 
     @property
@@ -80,7 +78,7 @@ class Options:
     @property
     def _selected_hub(self) -> str:
         return (
-            os.environ.get("HEXHUB_HUB", self.login_hub).strip() if self.hub is None else self.hub
+            os.environ.get("HEXHUB_HUB", self.default_hub).strip() if self.hub is None else self.hub
         )
 
     @cached_property
@@ -89,7 +87,7 @@ class Options:
         # Deferred for startup time: local commands need no HTTP library.
         from hexhub.cli.remote.hub_client import HubClient, environment_key
 
-        if self.login_hub:
+        if self.default_hub:
             click.echo(for_terminal(f"hexhub: target: {self.hub_url}"), err=True)
         return HubClient(
             self.hub_url,

@@ -59,7 +59,7 @@ URL_ONLY = frozenset({"check", "login", "logout", "mcp", "publish", "verify"})
 """Commands that always connect to a hub's URL."""
 
 THIS_MACHINE = frozenset({"doctor", "health"})
-"""Commands that also run before a node's first start, so a login never selects a hub for them."""
+"""Commands that also run before a node's first start, so they never use the default hub."""
 
 
 def uses_operator_routes(path: str) -> bool:
@@ -88,7 +88,7 @@ class _CheckedCallback:
         if options is not None:
             options.connects = self.path not in WITHOUT_SOCKET
             if uses_operator_routes(self.path) and self.path not in THIS_MACHINE:
-                options.select_login()
+                options.select_default_hub()
             if options.is_remote:
                 self._check(options)
         return self.callback(**parameters)

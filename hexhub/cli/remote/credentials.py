@@ -6,7 +6,7 @@ import fcntl
 import hashlib
 import os
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -24,6 +24,8 @@ class Login(msgspec.Struct, frozen=True):
     expires_at: float
     ca_file: str | None = None
     allow_http: bool = False
+    default: bool = False
+    """Whether `login --default` chose this hub for commands that name no target."""
 
 
 def credentials_directory() -> Path:
@@ -37,6 +39,26 @@ def stored_urls() -> list[str]:
     """Return the URLs of all hubs with a stored login."""
     logins = map(_read, credentials_directory().glob("*.json"))
     return sorted(login.url for login in logins if login)
+
+
+def default_urls() -> list[str]:
+    """Return the hubs that `login --default` chose. Only concurrent logins leave several."""
+    urls = []
+    with suppress(OSError):
+        for path in credentials_directory().glob("*.json"):
+            with suppress(Failed):  # an unreadable login must not fail a local command
+                if (login := _read(path)) and login.default:
+                    urls.append(login.url)
+    return urls
+
+
+def clear_defaults(*, except_url: str) -> None:
+    """Withdraw the choice of every other default hub, and retain its login. Raises Failed."""
+    for url in set(default_urls()) - {except_url}:
+        file = CredentialFile(url)
+        with file.lock():
+            if login := file.read():
+                file.write(msgspec.structs.replace(login, default=False))
 
 
 class CredentialFile:

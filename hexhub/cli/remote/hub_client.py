@@ -96,6 +96,8 @@ class HubClient:
         return login.access_token
 
     def _login_failure(self, reason: str) -> Failed:
+        login = self.credentials.read()
+        option = " --default" if login and login.default else ""
         return AccessDenied(
-            f"the login is no longer valid ({reason}): run `hexhub login {self.url}`"
+            f"the login is no longer valid ({reason}): run `hexhub login {self.url}{option}`"
         )

@@ -79,7 +79,9 @@ def refresh(connection: Connection, login: Login) -> Login:
     """Exchange the refresh token for a new pair, which revokes the old pair. Raises Failed."""
     fields = {"grant_type": "refresh_token", "refresh_token": login.refresh_token}
     fresh = _request_tokens(connection, fields)
-    return msgspec.structs.replace(fresh, ca_file=login.ca_file, allow_http=login.allow_http)
+    return msgspec.structs.replace(
+        fresh, ca_file=login.ca_file, allow_http=login.allow_http, default=login.default
+    )
 
 
 def revoke(connection: Connection, login: Login) -> None:

@@ -10,7 +10,7 @@ from datetime import timedelta
 import msgspec
 import pytest
 
-from hexhub.cli.remote import admin_transport, oauth
+from hexhub.cli.remote import admin_transport, credentials, oauth
 from hexhub.cli.remote.credentials import CredentialFile, Login
 from hexhub.cli.remote.hub_client import HubClient
 from hexhub.cli.transport import Request
@@ -110,6 +110,22 @@ async def test_read_only_login_replaces_the_previous_session(laptop, monkeypatch
     doctor = await laptop("doctor")
     assert (doctor.code, doctor.out.count("not checked")) == (0, 1), doctor
     assert laptop.hub.hub.url in (await laptop("doctor", "client")).out
+
+
+async def test_default_survives_a_refresh_but_not_another_login(laptop):
+    other = CredentialFile("http://127.0.0.1:1")
+    with other.lock():
+        other.write(Login("http://127.0.0.1:1", "token", "refresh", 0, default=True))
+    assert "takes precedence over --default" in (await laptop.login("--default")).err
+    assert (credentials.default_urls(), other.read().access_token) == ([laptop.hub.url], "token")
+
+    laptop.file.write(msgspec.structs.replace(laptop.file.read(), expires_at=0))
+    assert (await laptop("whoami")).code == 0
+    assert laptop.file.read().expires_at > 0
+    assert credentials.default_urls() == [laptop.hub.url]
+
+    assert "no longer the default hub" in (await laptop.login()).err
+    assert credentials.default_urls() == []
 
 
 async def test_denied_login_retains_the_previous_one(laptop):

@@ -1,5 +1,6 @@
-"""A stored login selects its hub only when no other target may be intended."""
+"""Only `login --default` selects a hub, and only when no other target may be intended."""
 
+import json
 import time
 
 import pytest
@@ -10,26 +11,40 @@ from hexhub.config import data_directories, service_paths
 from tests.hexhub.cli.commands import run
 
 
-def store_login(url):
+def store_login(url, *, default):
     file = CredentialFile(url)
     with file.lock():
-        file.write(Login(url, "token", "refresh", time.time() + 3600))
+        file.write(Login(url, "token", "refresh", time.time() + 3600, default=default))
 
 
 @pytest.fixture
 def laptop(mock, tmp_path, monkeypatch):
-    """Run commands from an installed package, on a machine with one login and no node."""
+    """Run commands from an installed package, on a machine with a default hub and no node."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(data_directories, "in_checkout", lambda: False)
     monkeypatch.setattr(service_paths, "DATA", tmp_path / "service")
     monkeypatch.setattr(local_node.systemd, "is_configured", lambda: False)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / ".config"))
-    store_login(mock.url)
+    store_login(mock.url, default=True)
     mock.reply(200, {"text": None, "level": None})
     return lambda *words, **environ: run(*words, environ={"HOME": str(tmp_path)} | environ)
 
 
-def test_login_selects_the_hub_and_names_it(laptop, mock):
+@pytest.mark.parametrize("fields", [{}, {"default": False}], ids=["0.3.0", "current"])
+def test_plain_login_never_replaces_a_node_that_has_yet_to_start(laptop, mock, fields):
+    login = {"url": mock.url, "access_token": "a", "refresh_token": "r", "expires_at": 4e9}
+    CredentialFile(mock.url).path.write_text(json.dumps(login | fields))
+    output = laptop("notice", "clear")
+    assert (output.code, mock.requests) == (6, [])
+    assert "cannot reach a node in" in output.err
+
+
+def test_corrupt_login_does_not_change_the_exit_code_of_a_local_command(laptop, mock):
+    CredentialFile(mock.url).path.write_text("{")
+    assert laptop("notice", "clear").code == 6
+
+
+def test_default_hub_is_used_and_named(laptop, mock):
     output = laptop("notice", "clear")
     assert (output.code, output.err) == (0, f"hexhub: target: {mock.url}\n")
     [request] = mock.requests
@@ -41,6 +56,7 @@ def test_login_selects_the_hub_and_names_it(laptop, mock):
     [
         (["--hub="], {}),
         (["--data-dir", "absent"], {}),
+        (["--data-dir", ""], {}),
         (["--config", "absent.toml"], {}),
         ([], {"HEXHUB_HUB": ""}),
         ([], {"DATA_DIR": "absent"}),
@@ -67,12 +83,11 @@ def test_stopped_node_prevents_the_selection(laptop, mock, tmp_path, trace):
     assert not mock.requests
 
 
-def test_several_logins_select_no_hub(laptop, mock, start_mock):
+def test_several_defaults_select_no_hub(laptop, mock, start_mock):
     other = start_mock()
-    store_login(other.url)
+    store_login(other.url, default=True)
     output = laptop("notice", "clear")
     assert (output.code, mock.requests, other.requests) == (6, [], [])
-    assert "select a login with --hub" in output.err
 
 
 def test_commands_for_this_machine_ignore_the_login(laptop, mock, monkeypatch):
