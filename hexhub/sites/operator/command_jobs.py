@@ -49,7 +49,7 @@ async def run(call: Call, behavior: Behavior, handler: Handler) -> StreamRespons
         stoppable=behavior.stoppable or call.route.method == "GET",
     )
     if call.route.method != "GET":
-        return _accepted(call, await _start(call, job, handler))
+        return await _accepted(call, await _start(call, job, handler))
     reading = asyncio.ensure_future(handler(call))
     started = None
     try:
@@ -60,15 +60,16 @@ async def run(call: Call, behavior: Behavior, handler: Handler) -> StreamRespons
             started = await _start(call, job, lambda _: reading)
         except (StateConflict, ClusterError):
             return await reading  # A read must not fail because no job can be recorded.
-        return _accepted(call, started)
+        return await _accepted(call, started)
     finally:
         if started is None or started.id != job.id:
             reading.cancel()
 
 
-def _accepted(call: Call, job: Job) -> Response:
+async def _accepted(call: Call, job: Job) -> Response:
     aliases = standard_names.ALIASES["GET /jobs/{id}"]
-    response = json_response(standard_names.add_to_value(describe_job(call, job), aliases), 202)
+    body = await standard_names.add_to_json(msgspec.json.encode(describe_job(call, job)), aliases)
+    response = json_response(msgspec.Raw(body), 202)
     response.headers[JOB_HEADER] = job.id
     response.headers["Location"] = f"{ADMIN_API}/jobs/{job.id}/result"
     return response

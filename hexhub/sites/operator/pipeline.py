@@ -58,19 +58,18 @@ async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
             # A transaction that finds nothing to change is not validated against the log. The
             # admin API has already caught up to check the credential.
             await call.hub.store.barrier()
-        return _add_standard_names(call, await handler(call))
+        return await _add_standard_names(call, await handler(call))
     except (HubError, ClusterError) as error:
         detailed = explain_error(call, error) if isinstance(error, HubError) else error
         return responses.error_object(call, detailed, "json")
 
 
-def _add_standard_names(call: Call, response: StreamResponse) -> StreamResponse:
+async def _add_standard_names(call: Call, response: StreamResponse) -> StreamResponse:
     route = f"{call.route.method} {call.route.pattern.removeprefix(ADMIN_API)}"
     aliases = standard_names.ALIASES.get(route)
     if aliases and response.status < 300 and isinstance(response, Response):
         assert isinstance(response.body, bytes)
-        value = standard_names.add_to_value(msgspec.json.decode(response.body), aliases)
-        response.body = msgspec.json.encode(value)
+        response.body = await standard_names.add_to_json(response.body, aliases)
     return response
 
 

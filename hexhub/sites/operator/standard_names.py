@@ -6,14 +6,20 @@ the responses and to the OpenAPI document.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 from typing import Any
+
+import msgspec
 
 Aliases = Mapping[str, "str | Aliases"]
 """Maps a deprecated field to its standard name, or a nested field to its own aliases.
 
 The aliases of an array apply to each item.
 """
+
+ITEMS_PER_SLICE = 500
+_SHALLOW = msgspec.json.Decoder(list[msgspec.Raw] | dict[str, msgspec.Raw])
 
 _KEY = {"made_by": "created_by"}
 _HOOK = {"address": "url", "off_because": "disabled_reason"}
@@ -74,19 +80,28 @@ ALIASES: Mapping[str, Aliases] = {
 """The aliases of each `METHOD /pattern`. Audit records are hashed, so they have none by default."""
 
 
-def add_to_value(value: Any, aliases: Aliases) -> Any:
-    """Return a copy of a JSON value that has the standard names too."""
+async def add_to_json(document: bytes | msgspec.Raw, aliases: Aliases) -> bytes:
+    """Return a JSON object, or an array of objects, with the standard names added.
+
+    A field can be large, such as a job's output, so values stay encoded. Arrays take time slices.
+    """
+    value = _SHALLOW.decode(document)
     if isinstance(value, list):
-        return [add_to_value(item, aliases) for item in value]
-    result = dict(value)
+        items = []
+        for start in range(0, len(value), ITEMS_PER_SLICE):
+            await asyncio.sleep(0)
+            items += [
+                await add_to_json(each, aliases) for each in value[start : start + ITEMS_PER_SLICE]
+            ]
+        return b"[%b]" % b",".join(items)
     for name, alias in aliases.items():
         if name not in value:
             continue
         if isinstance(alias, str):
-            result[alias] = value[name]
+            value[alias] = value[name]
         else:
-            result[name] = add_to_value(value[name], alias)
-    return result
+            value[name] = msgspec.Raw(await add_to_json(value[name], alias))
+    return msgspec.json.encode(value)
 
 
 def add_to_schema(schema: dict[str, Any], aliases: Aliases) -> None:

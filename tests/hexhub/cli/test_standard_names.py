@@ -1,11 +1,12 @@
 """Standard names appear beside the released ones, and both spellings name a license rule."""
 
+import asyncio
 import json
 
 import pytest
 
 from hexhub.cli.transport import error_message
-from hexhub.sites.operator import response_schemas
+from hexhub.sites.operator import response_schemas, standard_names
 from tests.hexhub.cli.commands import operated
 
 
@@ -31,6 +32,24 @@ async def test_json_has_both_names(node):
     for finding in (await output(node, "doctor"))["findings"]:
         assert (finding["check"], finding["message"]) == (finding["about"], finding["said"])
     assert (await node("storage", "stats")).out.count("\nreferenced: ") == 1
+
+
+async def test_values_are_copied_without_decoding():
+    document = b'{"about":"a","response":{"about": 1.10}}'
+    added = await standard_names.add_to_json(document, {"about": "subject"})
+    assert added == b'{"about":"a","response":{"about": 1.10},"subject":"a"}'
+
+
+async def test_long_array_lets_other_tasks_run():
+    rows = [{"why": n} for n in range(standard_names.ITEMS_PER_SLICE * 5 + 1)]
+    document = json.dumps({"rows": rows}).encode()
+    adding = asyncio.create_task(standard_names.add_to_json(document, {"rows": {"why": "reason"}}))
+    turns = 0
+    while not adding.done():
+        await asyncio.sleep(0)
+        turns += 1
+    assert turns > 5
+    assert json.loads(adding.result()) == {"rows": [row | {"reason": row["why"]} for row in rows]}
 
 
 def test_openapi_deprecates_the_older_name():
