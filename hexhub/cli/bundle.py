@@ -16,13 +16,12 @@ from typing import Any
 
 import click
 
+from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.mirror import (
     CONCURRENCY,
     FETCH_TIMEOUT_S,
-    UPGRADE_ADVICE,
     file_result,
     format_size,
-    is_unknown_route,
     mirror,
     progress,
     report_results,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hexhub.cli.checks_local import Finding
+from hexhub.cli.failures import explain_unknown_route
 from hexhub.cli.node import Failed, Options
 from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
 
@@ -22,7 +23,8 @@ def check_storage(options: Options) -> Iterator[Finding]:
 def _check_sharing(options: Options) -> Iterator[Finding]:
     about = "shared storage"
     try:
-        status = options.request("GET", "/storage/sharing")
+        with explain_unknown_route():
+            status = options.request("GET", "/storage/sharing")
     except Failed as error:
         yield Finding(about, "note", f"not checked: {error}")
         return

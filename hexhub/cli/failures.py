@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from hexhub.formats.control_characters import for_terminal
+
+UPGRADE_ADVICE = "upgrade the hub to 0.4.0 or later"
 
 
 class Failed(Exception):
@@ -34,3 +39,19 @@ class ConnectionFailed(Failed):
 
 class NotConnected(ConnectionFailed):
     """No connection was established, so the request was not sent."""
+
+
+def is_unknown_route(error: Failed) -> bool:
+    """Whether a route is missing, on a hub before 0.4.0. The newer routes explain their 404s."""
+    return error.exit_code == 3 and str(error) == "not found"
+
+
+@contextmanager
+def explain_unknown_route() -> Iterator[None]:
+    """Replace the bare "not found" of an older hub with the reason and the next step."""
+    try:
+        yield
+    except Failed as error:
+        if not is_unknown_route(error):
+            raise
+        raise Failed(f"this node's version lacks this feature: {UPGRADE_ADVICE}", 3) from None

@@ -14,6 +14,7 @@ from typing import Any
 import click
 
 from hexhub.cli import node_files
+from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.rules import read_lock
@@ -26,7 +27,6 @@ from hexhub.schema import PUBLIC
 CONCURRENCY = 8
 FETCH_TIMEOUT_S = 900.0
 """Outlasts the hub's own timeouts and retries for a download."""
-UPGRADE_ADVICE = "upgrade the hub to 0.4.0 or later"
 STATUS_LABELS = {"had": "already cached"}
 CIRCUIT_STATES = {
     "closed": "in use (circuit closed)",
@@ -119,11 +119,6 @@ def _locked_releases(locks: Iterable[str]) -> tuple[list[LockedRelease], list[di
                 skipped.append(file_result(f"{each.name} {each.version}", "skipped", why))
         skipped += [file_result(each, "skipped", "it is not a Hex package") for each in lock.other]
     return list(wanted.values()), skipped
-
-
-def is_unknown_route(error: Failed) -> bool:
-    """Whether a route is missing, on a hub before 0.4.0. The newer routes explain their 404s."""
-    return error.exit_code == 3 and str(error) == "not found"
 
 
 def file_result(path: str, status: str, why: str = "") -> dict[str, Any]:

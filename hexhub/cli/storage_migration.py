@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 import click
 
+from hexhub.cli.failures import explain_unknown_route
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
@@ -53,6 +54,7 @@ _force = click.option(
 @_waiting
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def start(options: Options, to: str, no_wait: bool, timeout: int | None, as_json: bool) -> None:
     """Write to both storages, and copy the existing objects.
 
@@ -103,12 +105,14 @@ def cancel(
 @migration.command("status")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def status(options: Options, as_json: bool) -> None:
     """Show the state of the migration, each member's storage, and the next step."""
     value = options.request("GET", PATH, timeout_s=REQUEST_TIMEOUT_S)
     show(value, as_json, _describe(value))
 
 
+@explain_unknown_route()
 def _end(
     options: Options, verb: str, *, force: bool, no_wait: bool, timeout: int | None, as_json: bool
 ) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from hexhub.cli.checks_local import Finding
+from hexhub.cli.failures import explain_unknown_route
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
@@ -25,6 +26,7 @@ def tables() -> None:
 @tables.command("check")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def check(options: Options, as_json: bool) -> None:
     """Verify each member's tables, and compare their rows at one log index.
 
@@ -49,6 +51,7 @@ def show_check(value: dict[str, Any], as_json: bool) -> None:
 @tables.command("rebuild")
 @as_json
 @click.pass_obj
+@explain_unknown_route()
 def rebuild(options: Options, as_json: bool) -> None:
     """Replace this member's tables with the leader's.
 

@@ -343,7 +343,7 @@ def restore(
     row = tx.get(ExpiredRelease, repository, name, version)
     package = tx.get(Package, repository, name)
     if row is None or package is None:
-        raise NotFound(f"{name} {version} cannot be restored")
+        raise NotFound(f"{name} {version} cannot be restored: it is not a recently expired release")
     scan = secret_scans.get_result(tx, row.release)
     admission.check(
         tx, admission.Submission(admission.Action.RESTORE, row.release, now, settings, scan=scan)
