@@ -9,6 +9,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import users
 from hexhub.domain.core import validation
+from hexhub.domain.core.actors import NOBODY
 from hexhub.errors import Forbidden, Invalid, NotFound, TooManyRequests
 from hexhub.http import auth
 from hexhub.http.call import Call
@@ -68,6 +69,8 @@ async def change(call: Call) -> StreamResponse:
     )
     revoked = call.session is not None and call.actor.name == user.username
     call.session = None
+    if revoked:
+        call.actor = NOBODY
     try:
         browser_sessions.check_csrf(call)
     except Forbidden:

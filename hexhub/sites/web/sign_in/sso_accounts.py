@@ -16,7 +16,7 @@ from hexhub.http.routes import Routes
 from hexhub.oidc.sso import ProviderSettings, ProviderUser
 from hexhub.schema import Identity
 from hexhub.sites.shared import account_emails
-from hexhub.sites.web.common import browser_sessions, pages
+from hexhub.sites.web.common import browser_sessions, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     ANYONE,
     RECENTLY_AUTHENTICATED,
@@ -143,16 +143,17 @@ async def ask_for_account(call: Call) -> StreamResponse:
     if call.session is not None:
         return pages.redirect("/login/sso/link")
     username = identities.username_from(newcomer.person.username)
-    return _account_form(call, username, newcomer.person.address, {})
+    return _account_form(call, newcomer.back, username, newcomer.person.address, {})
 
 
 def _account_form(
-    call: Call, username: str, address: str, errors: Errors, status: int = 200
+    call: Call, back: str, username: str, address: str, errors: Errors, status: int = 200
 ) -> Response:
     return pages.page(
         "sign_in/sso_account.html",
         status=status,
         provider=require_provider(call),
+        sign_in_url=return_paths.with_return("/login", back),
         username=username,
         email=address,
         errors=errors,
@@ -170,7 +171,7 @@ async def create_account(call: Call) -> StreamResponse:
     try:
         response = await _create(call, newcomer, username, address)
     except Invalid as error:
-        return _account_form(call, username, address, error.errors, 422)
+        return _account_form(call, newcomer.back, username, address, error.errors, 422)
     sso_cookie.clear(call, response)
     return response
 

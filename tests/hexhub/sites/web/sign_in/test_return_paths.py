@@ -100,7 +100,9 @@ async def test_sso_returns(hub, sso, name):
     away = await follow(browser, await sign_in_page(browser), "Sign in with Acme")
     done = await browser.get(sso.visit(away.location).removeprefix(hub.hub.url))
     if name == "mara":
-        done = await browser.send(done.location, "/login/sso/account", username="nils")
+        form = await browser.get(done.location)
+        assert links(form, "Sign in") == [f"/login?return={quote(PRIVATE)}"]
+        done = await browser.submit(form, "/login/sso/account", username="nils")
     assert done.location == PRIVATE
 
 
@@ -141,6 +143,14 @@ async def test_no_entry_returns_to_another_site(hub, target):
     account = {"username": "nils", "email": "nils@example.org", "password": PASSWORD}
     done = await Browser(hub).send("/signup", "/signup", **account, **{"return": target})
     assert done.location == "/setup"
+
+
+async def test_a_return_path_with_a_control_character_or_excess_length_is_ignored(hub):
+    browser = Browser(hub)
+    await browser.sign_in("mara", PASSWORD)
+    # Browsers delete tabs and line breaks from a URL, which would leave `//example.org`.
+    for target in ("/\t/example.org", "/\r\n/example.org", "/" + "a" * 2048):
+        assert (await browser.get(f"/login?return={quote(target)}")).location == "/dashboard"
 
 
 async def test_sign_in_links_do_not_repeat_a_secret(hub):
@@ -209,5 +219,9 @@ async def test_a_signed_in_user_completes_a_reset_with_the_second_factor(hub):
         f"/password/reset?return={quote(PRIVATE)}", "/password/reset", username="mara"
     )
     form = await browser.send(emailed(hub, "password_reset"), "/password/new", password=PASSWORD)
+    assert "/logout" not in [each.action for each in form.forms()]
+    assert links(form, "Sign in") == [f"/login?return={quote(PRIVATE)}"]
+    assert (await browser.submit(form, "/login/code", code="wrong")).status == 401
+    assert (await browser.get("/dashboard")).location.startswith("/login?")
     done = await browser.submit(form, "/login/code", code=grants.code(hub, secret))
     assert done.location == PRIVATE
