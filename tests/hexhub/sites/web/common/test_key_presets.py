@@ -145,3 +145,13 @@ async def test_invalid_input_is_explained(node, browser):
     ):
         output = await node("key", "create", "ci", "--user", "mara", *options)
         assert (output.code, message in output.err) == (2, True), options
+
+
+async def test_a_publish_key_requires_reauthentication_in_every_form(node, browser):
+    forms = [
+        (await browser.get(address), action) for address, action in (PERSONAL, ORGANIZATION, SETUP)
+    ]
+    node.hub.clock.ahead = 61 * node.hub.minute
+    for page, action in forms:
+        sent = await browser.submit(page, action, name="ci", key="ci", preset="publish")
+        assert sent.location.startswith("/login/confirm?"), action
