@@ -16,6 +16,8 @@ routes = Routes(pages.web)
 
 API_PAGE = "api"
 """The page that ends with the generated endpoint reference."""
+PRIVATE_PAGE = "organizations"
+"""The page whose commands make no sense for the public repository."""
 FILE_HEADERS = {
     "Cache-Control": "private, max-age=3600",
     # An SVG image that is opened in its own tab is a document.
@@ -62,7 +64,8 @@ async def _page(call: Call, name: str) -> StreamResponse:
     topic = await manual.page(name)
     if topic is None:
         raise NotFound
-    filled = hub_snippets.fill(call, topic)
+    allow_public = name != PRIVATE_PAGE
+    filled = hub_snippets.fill(call, topic, allow_public=allow_public)
     return pages.page(
         "guides/manual.html",
         manual_query="",
@@ -71,5 +74,6 @@ async def _page(call: Call, name: str) -> StreamResponse:
         parts=filled.parts,
         repository=filled.repository,
         public=PUBLIC,
+        allow_public=allow_public,
         endpoints=await reference.sections() if name == API_PAGE else [],
     )

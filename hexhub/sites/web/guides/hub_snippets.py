@@ -34,14 +34,18 @@ class FilledPage:
     repository: str = ""
 
 
-def fill(call: Call, page: Page) -> FilledPage:
-    """Render the snippets. Raises NotFound if the reader cannot see the selected repository."""
+def fill(call: Call, page: Page, *, allow_public: bool) -> FilledPage:
+    """Render the snippets. Raises NotFound if the reader cannot see the selected repository.
+
+    Without `allow_public`, a request for the public repository selects the reader's organization.
+    """
     blocks = [part for part in page.parts if isinstance(part, SnippetBlock)]
     selected = organization = ""
     if any(block.repository != PUBLIC for block in blocks):
         organization = setup.default_organization(call) or setup.ORGANIZATION_PLACEHOLDER
         selected = setup.selected_repository(call) or organization
         organization = organization if selected == PUBLIC else selected
+        selected = selected if allow_public else organization
 
     def repository(block: SnippetBlock) -> str:
         if block.repository == PUBLIC:

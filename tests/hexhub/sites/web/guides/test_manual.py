@@ -118,6 +118,11 @@ async def test_snippets_show_each_reader_only_their_own_organization(hub):
     assert 'organization: "zeta"' in public
     assert '#{\n  name => <<"hexpm">>' in public
 
+    private = await member.get("/help/private?repository=hexpm")
+    assert "mix hex.repo add zeta" in commands(private)
+    assert "mix hex.repo set hexpm" not in commands(private)
+    assert "for the public repository" not in private.text
+
 
 async def test_the_mirror_page_reports_a_missing_upstream(hub):
     response = await Browser(hub).get("/help/mirror")
