@@ -7,6 +7,7 @@ import pytest
 from hexhub.snippets import Target, render
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import mix_home, write_project
+from tests.ports import free_ports
 from tests.support.node import ROOT
 from tests.support.packages import mix_project, tarball
 
@@ -62,6 +63,14 @@ def test_fetch_errors(node, target, machine):
         node.command("rules", "remove", "deny my_package", "--repository", "acme")
 
 
+def test_a_failed_repository_setup_is_repaired_by_repeating_it(node, target, machine):
+    add = render("mix-repository", target).replace("KEY", "0" * 32)
+    (unused_port,) = free_ports(1)
+    unreachable = add.replace(node.url, f"http://127.0.0.1:{unused_port}")
+    check(machine, unreachable, ":failed_connect", ":econnrefused", "Downloading public key failed")
+    assert node.url in machine.run(f"{add} && mix hex.repo list")
+
+
 def test_publish_errors(node, mara, target, machine):
     machine.directory = write_project(machine.directory, "my_package", "1.0.0")
     publish = render("mix-publish", target)
@@ -74,6 +83,10 @@ def test_publish_errors(node, mara, target, machine):
         (mara, "must include the --replace flag to update an existing release"),
     ):
         check(machine, publish.replace("=KEY", f"={key}"), message)
+
+    node.create_user("outsider")
+    command = publish.replace("=KEY", f"={node.create_key('outsider', 'api')}")
+    check(machine, command, "There is no organization acme, or you are not a member")
 
     machine.run("mix new without_docs")
     command = f"cd without_docs && {publish.replace('=KEY', f'={mara}')}"
