@@ -23,6 +23,9 @@ NOT_CACHED = Verdict(True, why="the mirror is offline and has not cached this re
 DEPENDENCY_NOT_CACHED = Verdict(
     True, why="the mirror is offline and has not cached a dependency of this release"
 )
+LICENSE_UNAVAILABLE = Verdict(
+    True, why="the upstream is unavailable, so the license rules cannot be checked yet"
+)
 UPSTREAM_PREFERRED = Verdict(True, why="clients receive the upstream package of the same name")
 
 

@@ -6,14 +6,14 @@ A package never mixes releases from both sources. Tarballs are unchanged, so loc
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.derived.single_flight import SingleFlight
-from hexhub.domain.rules import upstream_names
+from hexhub.domain.catalog import advisories
+from hexhub.domain.rules import license_rules, upstream_names
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
@@ -100,13 +100,17 @@ class MergedRepository:
         mirror = self._mirror
         if not mirror.rules.rules and not mirror.upstream.settings.offline:
             return {}
+        unchecked = False
         if mirror.rules.asks_for_licenses:
-            # On failure, clients get an error too. License rules block an undetermined license.
-            with suppress(HubError):
+            try:
                 package = await mirror.licenses.require(package)
+            except HubError:
+                # Clients get the upstream's error, not a 403, and can download cached tarballs.
+                package = await mirror.licenses.attach_cached(package)
+                unchecked = package.licenses is None
         offered = await mirror.offline.installable(package.name)
-        source = (package, offered, mirror.active_rules.changes)
-        build = partial(self._evaluate, package, offered)
+        source = (package, offered, unchecked, mirror.active_rules.changes)
+        build = partial(self._evaluate, package, offered, unchecked=unchecked)
         return await self._blocked.get(package.name, source, mirror.now(), build)
 
     async def cached_blocked(self, name: str) -> tuple[Sequence[str], Blocked]:
@@ -129,11 +133,27 @@ class MergedRepository:
         return [each.version for each in reversed(package.releases)], blocked
 
     async def _evaluate(
-        self, package: wire.RegistryPackage, offered: frozenset[str] | None
+        self,
+        package: wire.RegistryPackage,
+        offered: frozenset[str] | None,
+        *,
+        unchecked: bool = False,
     ) -> Blocked:
+        """Evaluate every release. `unchecked` means that the licenses could not be fetched."""
         mirror = self._mirror
-        facts = mirror.active_rules.with_advisories(PUBLIC, package)
-        evaluate = partial(blocked_releases.evaluate, package, mirror.rules, mirror.now(), facts)
+        rules, now = mirror.rules, mirror.now()
+
+        def evaluate() -> dict[str, Verdict]:
+            facts = package
+            if rules.asks_for_advisories:
+                with mirror.copies.store.view() as view:
+                    facts = advisories.with_local_advisories(view, package)
+            found = blocked_releases.evaluate(package, rules, now, facts)
+            for version, verdict in found.items():
+                if unchecked and verdict.rule and verdict.rule.kind == license_rules.KIND:
+                    found[version] = blocked_releases.LICENSE_UNAVAILABLE
+            return found
+
         large = len(package.releases) > OFF_LOOP_RELEASES
         blocked = await mirror.verified.on_thread(evaluate) if large else evaluate()
         if offered is None:

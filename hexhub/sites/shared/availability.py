@@ -66,20 +66,18 @@ class Availability:
             return None
         series, stable = _series(release.version), is_stable(release.version)
         newer = takewhile(lambda each: each.version != release.version, self.listed.all)
-        compatible = [
-            each.version
-            for each in newer
-            if _series(each.version) == series and (is_stable(each.version) or not stable)
-        ]
-        blocked = [version for version in compatible if version in self.blocked]
+        same_series = [each.version for each in newer if each.version.startswith(series)]
         # Build tools differ in the pre-releases that they select, so those always get a bound.
-        return blocked[-1] if blocked and (blocked[0] == compatible[0] or not stable) else None
+        if stable and next(filter(is_stable, same_series), None) not in self.blocked:
+            return None
+        blocked = (version for version in reversed(same_series) if version in self.blocked)
+        return next((version for version in blocked if not stable or is_stable(version)), None)
 
 
-def _series(text: str) -> tuple[int, int]:
-    """Return a key that compatible versions share."""
+def _series(text: str) -> str:
+    """Return the prefix that compatible versions share. Comparing it is cheaper than parsing."""
     version = Version.parse(text)
-    return version.major, 0 if version.major else version.minor
+    return f"{version.major}." if version.major else f"0.{version.minor}."
 
 
 async def of_package(hub: Hub, found: VisiblePackage) -> Availability:

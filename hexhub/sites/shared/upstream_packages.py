@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
+from datetime import datetime
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire, resource_path
-from hexhub.formats.version import Version
+from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
 from hexhub.mirror import upstream_rows
 from hexhub.mirror.mirror import Mirror
+from hexhub.repositories.hosted import OFF_LOOP_RELEASES
 from hexhub.schema import PUBLIC, Package, PackageMeta, Release
 from hexhub.storage import open_referenced
 
@@ -33,21 +37,30 @@ async def find(call: Call, name: str) -> tuple[Package, list[Release], wire.Regi
         raise
     package = replace(package, releases=mirror.releases.without_removed(package))
     document = await _document(call, mirror, name)
+    build = partial(_to_rows, name, package, document, call.now)
+    large = len(package.releases) > OFF_LOOP_RELEASES
+    found, releases = await asyncio.to_thread(build) if large else build()
+    return found, releases, package
+
+
+def _to_rows(
+    name: str, package: wire.RegistryPackage, document: dict[str, Any], now: datetime
+) -> tuple[Package, list[Release]]:
+    """Convert a registry entry to a package and its releases, newest first."""
     documented = _documented(document)
     releases = [
         upstream_rows.to_release_row(
-            name, each, bytes(32) if each.version in documented else None, call.now
+            name, each, bytes(32) if each.version in documented else None, now
         )
         for each in package.releases
     ]
-    releases.sort(key=lambda each: Version.parse(each.version), reverse=True)
-    created = min((each.created_at for each in releases), default=call.now)
-    updated = max((each.created_at for each in releases), default=call.now)
+    releases.sort(key=lambda each: sort_key(each.version), reverse=True)
+    created = min((each.created_at for each in releases), default=now)
+    updated = max((each.created_at for each in releases), default=now)
     meta = _meta(document)
     return (
         Package(repository=PUBLIC, name=name, meta=meta, created_at=created, updated_at=updated),
         releases,
-        package,
     )
 
 

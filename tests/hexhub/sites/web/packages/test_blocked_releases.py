@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import threading
 from dataclasses import replace
 from datetime import timedelta
 from html import unescape
@@ -16,6 +17,7 @@ from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules, upstream_names
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.formats import osv
+from hexhub.mirror import upstream_rows
 from tests.hexhub.browser import Browser
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.registry import registry_package
@@ -189,6 +191,66 @@ async def test_a_blocked_upstream_release_is_excluded_from_the_requirement(pair,
     page = await browser.get("/packages/acorn")
     assert (snippets(page), "it is under Apache-2.0" in text(page)) == ({}, True)
     assert re.search(r"acorn \S+ blocked", text(await browser.get("/packages")))
+
+
+async def test_the_bound_is_the_lowest_blocked_compatible_version(pair):
+    expected = {
+        "0.1.0": "~> 0.1.0",
+        "0.10.0": "~> 0.10.0 and < 0.10.1",
+        "1.0.0": "~> 1.0 and < 1.1.0",
+        "2.0.0-rc.1": "~> 2.0.0-rc.1 and < 2.0.0-rc.2",
+        "3.0.0": "~> 3.0",
+    }
+    blocked = ("0.10.1", "1.1.0-rc.1", "1.1.0", "1.2.0", "2.0.0-rc.2", "3.1.0-rc.1", "30.0.0")
+    for version in (*expected, *blocked):
+        await pair.publish("acorn", version)
+    await add_rule(pair.hub, f"deny acorn {' or '.join(blocked)}")
+    for version, requirement in expected.items():
+        page = await Browser(pair.hub).get(f"/packages/acorn/{version}?show=dependencies")
+        assert snippets(page)["mix.exs"] == f'{{:acorn, "{requirement}"}}'
+
+
+async def test_an_upstream_failure_is_not_reported_as_a_license_violation(pair):
+    for name in ("pine", "larch"):
+        for version in ("1.0.0", "1.1.0"):
+            await pair.publish(name, version)
+    for path in ("/names", "/packages/larch", "/tarballs/pine-1.0.0.tar"):
+        assert (await pair.get(path)).status == 200
+    await pair.hub.hub.mirror.copies.wait_until_stored("tarballs/pine-1.0.0.tar")
+    await add_rule(pair.hub, "license deny AGPL-*")
+    pair.between.fault, pair.between.only = "503", "tarballs"
+    browser = Browser(pair.hub)
+
+    assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
+    assert snippets(await browser.get("/packages/pine/1.0.0"))["rebar.config"] == '{pine, "1.0.0"}'
+
+    assert (await pair.get("/tarballs/larch-1.1.0.tar")).status >= 500
+    page = await browser.get("/packages/larch")
+    assert "The upstream is unavailable, so the license rules cannot be checked" in text(page)
+    assert (snippets(page), "AGPL" in text(page)) == ({}, False)
+
+
+async def test_a_large_upstream_package_is_read_off_the_event_loop(pair, monkeypatch):
+    await pair.publish("pine", "1.0.0")
+    await add_rule(pair.hub, "advisory high")
+    threads = {}
+
+    def record(module, name):
+        original = getattr(module, name)
+
+        def recorded(*arguments):
+            threads[name] = threading.current_thread()
+            return original(*arguments)
+
+        monkeypatch.setattr(module, name, recorded)
+
+    record(upstream_rows, "to_release_row")
+    record(advisories, "with_local_advisories")
+    for module in ("repositories.merged", "sites.shared.upstream_packages"):
+        monkeypatch.setattr(f"hexhub.{module}.OFF_LOOP_RELEASES", 0)
+    assert snippets(await Browser(pair.hub).get("/packages/pine?show=versions"))
+    assert len(threads) == 2
+    assert threading.current_thread() not in threads.values()
 
 
 async def test_a_dependency_without_an_installable_match_is_reported(pair):
