@@ -5,16 +5,16 @@ A package never mixes releases from both sources. Tarballs are unchanged, so loc
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import advisories
 from hexhub.domain.rules import license_rules, upstream_names
-from hexhub.domain.rules.release_rules import ALLOWED, Verdict
+from hexhub.domain.rules.release_rules import ALLOWED, RuleSet, Verdict
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.mirror import offline
@@ -30,6 +30,8 @@ from hexhub.schema import PUBLIC
 
 if TYPE_CHECKING:
     from cluster import Store
+
+T = TypeVar("T")
 
 MEMO_MAX = 5000
 
@@ -82,8 +84,11 @@ class MergedRepository:
         source: tuple[object, ...],
         now: datetime,
     ) -> Signed:
-        facts = self._mirror.active_rules.with_advisories(PUBLIC, package)
-        left = signing.remove_blocked(package, self._mirror.rules, now, facts)
+        rules = self._mirror.rules
+        left = await self._run(
+            package,
+            lambda: signing.remove_blocked(package, rules, now, self._facts(package, rules)),
+        )
         releases = [
             one for one in left.package.releases if offered is None or one.version in offered
         ]
@@ -91,9 +96,22 @@ class MergedRepository:
             # Reuse the upstream's payload to preserve unknown fields.
             payload = await self._mirror.verified.payload(copy.row)
         else:
-            payload = wire.encode_package(replace(package, releases=tuple(releases)))
+            filtered = replace(package, releases=tuple(releases))
+            payload = await self._run(filtered, partial(wire.encode_package, filtered))
         signed = Signed(source, left.until, signing.sign(payload, self._key.private))
         return self._memo.put(copy.row.path, signed)
+
+    def _facts(self, package: wire.RegistryPackage, rules: RuleSet) -> wire.RegistryPackage:
+        """Add the local advisories if a rule needs them. Safe on any thread, unlike ActiveRules."""
+        if not rules.asks_for_advisories:
+            return package
+        with self._mirror.copies.store.view() as view:
+            return advisories.with_local_advisories(view, package)
+
+    async def _run(self, package: wire.RegistryPackage, work: Callable[[], T]) -> T:
+        """Run work that grows with a package's releases, off the event loop if there are many."""
+        large = len(package.releases) > OFF_LOOP_RELEASES
+        return await self._mirror.verified.on_thread(work) if large else work()
 
     async def blocked(self, package: wire.RegistryPackage) -> Blocked:
         """Return the releases of an upstream entry that `package` omits, with their reasons."""
@@ -144,18 +162,13 @@ class MergedRepository:
         rules, now = mirror.rules, mirror.now()
 
         def evaluate() -> dict[str, Verdict]:
-            facts = package
-            if rules.asks_for_advisories:
-                with mirror.copies.store.view() as view:
-                    facts = advisories.with_local_advisories(view, package)
-            found = blocked_releases.evaluate(package, rules, now, facts)
+            found = blocked_releases.evaluate(package, rules, now, self._facts(package, rules))
             for version, verdict in found.items():
                 if unchecked and verdict.rule and verdict.rule.kind == license_rules.KIND:
                     found[version] = blocked_releases.LICENSE_UNAVAILABLE
             return found
 
-        large = len(package.releases) > OFF_LOOP_RELEASES
-        blocked = await mirror.verified.on_thread(evaluate) if large else evaluate()
+        blocked = await self._run(package, evaluate)
         if offered is None:
             return blocked
         cached = mirror.copies.tarballs(package.name)

@@ -251,6 +251,9 @@ async def test_a_large_upstream_package_is_read_off_the_event_loop(pair, monkeyp
     assert snippets(await Browser(pair.hub).get("/packages/pine?show=versions"))
     assert len(threads) == 2
     assert threading.current_thread() not in threads.values()
+    threads.clear()
+    assert (await registry_package(pair.hub, "pine", base="/repo")).releases
+    assert threads["with_local_advisories"] is not threading.current_thread()
 
 
 async def test_a_dependency_without_an_installable_match_is_reported(pair):
