@@ -37,7 +37,7 @@ SEPARATOR = "\0"
 
 T = TypeVar("T")
 
-# The index allows one thread at a time, and anonymous searches must not occupy the shared pool.
+# Anonymous readers must not occupy the shared pool.
 _thread = ThreadPoolExecutor(1, thread_name_prefix="manual")
 
 
