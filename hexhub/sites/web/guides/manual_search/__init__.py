@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
-from functools import cache
+from concurrent.futures import ThreadPoolExecutor
 
 from hexhub.errors import Unavailable
 from hexhub.sites.web.guides import manual
@@ -16,21 +17,28 @@ QUERY_MAX = 2000
 """Long enough for a pasted client error. Further characters are ignored."""
 PENDING_MAX = 32
 
-# Searches are anonymous and share one thread with the manual's pages, so their queue is bounded.
+# The index allows one thread at a time. With its own, queued searches do not delay manual pages.
+_thread = ThreadPoolExecutor(1, thread_name_prefix="manual-search")
+# Searches are anonymous, so their queue is bounded.
 _pending = threading.BoundedSemaphore(PENDING_MAX)
+_searcher: Searcher | None = None
 
 
 async def search(query: str) -> list[Hit]:
     """Return the best matching pages, each with a link to its best section."""
     if not _pending.acquire(blocking=False):
-        raise Unavailable("Too many searches are running. Try again in a few seconds.")
+        raise Unavailable("Too many searches are running.")
     try:
-        return await manual.run(lambda: _searcher().search(query[:QUERY_MAX]))
+        pages = await manual.run(manual.pages)
+        loop = asyncio.get_running_loop()
+        return await loop.run_in_executor(_thread, _search, pages, query[:QUERY_MAX])
     finally:
         _pending.release()
 
 
-@cache
-def _searcher() -> Searcher:
-    pages = {name: page.sections for name, page in manual.pages().items()}
-    return Searcher(pages, vocabulary.load())
+def _search(pages: dict[str, manual.Page], query: str) -> list[Hit]:
+    global _searcher
+    if _searcher is None:
+        sections = {name: page.sections for name, page in pages.items()}
+        _searcher = Searcher(sections, vocabulary.load())
+    return _searcher.search(query)

@@ -78,6 +78,13 @@ class Index:
         )
         return dict(rows)
 
+    def find_headings(self, phrase: Phrase) -> list[int]:
+        """Return the sections whose heading contains the phrase in any word form."""
+        rows = self._connection.execute(
+            "select rowid from sections(?)", (f"heading: {_expression([phrase])}",)
+        )
+        return [row for (row,) in rows]
+
     def find_topics(self, phrase: Phrase) -> list[int]:
         """Return the topics that contain the phrase in any word form."""
         rows = self._connection.execute("select rowid from topics(?)", (_expression([phrase]),))

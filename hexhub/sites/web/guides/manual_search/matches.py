@@ -10,10 +10,14 @@ from hexhub.sites.web.guides.manual_search.query import Term
 
 @dataclass(frozen=True, slots=True)
 class Matches:
-    """A term's BM25 score in each section, and its best variant in each topic."""
+    """A term's BM25 score in each section, and its best variant in each topic.
+
+    `headings` has only matches of the query's own words, without synonyms.
+    """
 
     term: Term
     sections: dict[int, float]
+    headings: dict[int, Phrase]
     topics: dict[int, Phrase]
 
 
@@ -24,4 +28,6 @@ def find_matches(index: Index, term: Term) -> Matches:
         for row, score in index.score_sections(phrase).items():
             sections[row] = max(sections.get(row, 0.0), weight * score)
         topics.update(dict.fromkeys(index.find_topics(phrase), phrase))
-    return Matches(term, sections, topics)
+    literal = max(term.variants, key=term.variants.__getitem__)
+    headings = dict.fromkeys(() if term.is_sequence else index.find_headings(literal), literal)
+    return Matches(term, sections, headings, topics)

@@ -30,6 +30,8 @@ QUOTE_WEIGHT = 0.5
 
 NOISE = re.compile(r"://|^\W?v?\d{1,9}\.\d|\.exs?:\d|\.erl:\d|[0-9a-f]{20}")
 """Matches a URL, version, IP address, stack frame or checksum, which differ for every reader."""
+URL_ORIGIN = re.compile(r"https?://[^/\s]*")
+VERSION = re.compile(r"(?<![\w.])v?(\d{1,9}\.\d{1,9}\.\d{1,9})\b")
 CLIENT_ERROR = re.compile(r"\*\* \(|===>|\berror: [A-Z]|\{:?error,|\bfailed \(\d")
 CLIENT_ERROR_TOPIC = ("client", "errors")
 """Added to the output of mix, rebar3 or Gleam, because the manual cannot quote all their errors."""
@@ -76,6 +78,11 @@ class QueryParser:
         terms: dict[Phrase, Term] = {}
         for start, end, term in (*self._concepts(words, stems), *self._sequences(words)):
             terms.setdefault(stems[start:end], term)
+        if len(text) <= QUESTION_LENGTH_MAX:
+            # A version in a heading is one of HexHub's own, as in `Upgrade to 0.3.0`.
+            for version in map(split_words, VERSION.findall(text)):
+                if self._index.find_headings(version):
+                    terms[version] = Term({version: 1.0})
         if CLIENT_ERROR.search(text):
             topic = self._index.stem(CLIENT_ERROR_TOPIC)
             terms[topic] = self._expand(CLIENT_ERROR_TOPIC, topic, 1.0)
@@ -91,7 +98,7 @@ class QueryParser:
                 if end > phrase_end and len(term.variants) > 1:
                     yield start, end, term
                     phrase_end = end
-            if only_stop_words or word not in self._stop_words:
+            if word not in self._stop_words or (only_stop_words and not phrase_end):
                 weight = PART_WEIGHT if start < phrase_end else 1.0
                 yield start, start + 1, self._expand((word,), (stems[start],), weight)
 
@@ -146,7 +153,10 @@ def _is_form_of(word: str, base: str) -> bool:
 def _meaningful_words(text: str) -> Phrase:
     if len(text) > QUESTION_LENGTH_MAX:
         text = PROGRESS.sub(" ", text)
-    tokens = (token for token in text.split() if not NOISE.search(token))
+    tokens = [token for token in text.split() if not NOISE.search(token)]
+    if not tokens and "://" in text:
+        # A URL alone is the query itself, such as an endpoint or `s3://`.
+        tokens = URL_ORIGIN.sub(" ", text).split()
     # Removing accents would otherwise split a word in two.
     letters = unicodedata.normalize("NFKD", " ".join(tokens))
     words = split_words("".join(each for each in letters if not unicodedata.combining(each)))

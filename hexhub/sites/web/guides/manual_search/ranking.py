@@ -8,9 +8,9 @@ from dataclasses import dataclass
 
 from hexhub.search.sources import Item
 from hexhub.sites.web.guides.manual_search.definitions import Definitions
-from hexhub.sites.web.guides.manual_search.index import Index
+from hexhub.sites.web.guides.manual_search.index import Index, split_words
 from hexhub.sites.web.guides.manual_search.matches import Matches, find_matches
-from hexhub.sites.web.guides.manual_search.query import QueryParser, Term
+from hexhub.sites.web.guides.manual_search.query import VERSION, QueryParser, Term
 from hexhub.sites.web.guides.manual_search.topics import TopicScorer
 from hexhub.sites.web.guides.manual_search.vocabulary import Vocabulary
 
@@ -25,6 +25,8 @@ RELEASE_NOTES_WEIGHT = 0.5
 """Release notes mention nearly every feature, but explain none."""
 TITLE_TERM_WEIGHT = 0.2
 """A term in the page's title applies to all its sections, so it barely selects one."""
+HEADING_BONUS = 4.0
+"""Added to a section's score if the query names its whole heading, which BM25 does not detect."""
 DEFINITION_POSITION = 1
 """The entry of a named setting or command follows at most one task page."""
 
@@ -50,6 +52,7 @@ class Searcher:
         self._parser = QueryParser(self._index, vocabulary)
         self._definitions = Definitions(self._index.sections)
         self._topic_scorer = TopicScorer(self._index, vocabulary.stop_words)
+        self._stop_words = vocabulary.stop_words
         self._page_weights = vocabulary.page_weights
         self._sections_of: dict[str, list[int]] = defaultdict(list)
         for number, (page, _) in enumerate(self._index.sections):
@@ -101,9 +104,20 @@ class Searcher:
             specific = sum(match.sections.get(section, 0.0) for match in others)
             general = sum(match.sections.get(section, 0.0) for match in in_title)
             total = specific + TITLE_TERM_WEIGHT * general if specific else 0.0
-            return self._section_weights[section] * total
+            # The page's title competes only if the query has no further keywords.
+            competes = section != numbers[0] or all(match.term.is_sequence for match in others)
+            is_named = competes and self._is_heading_named(section, matches)
+            return self._section_weights[section] * total + HEADING_BONUS * is_named
 
         return max(numbers, key=score)
+
+    def _is_heading_named(self, section: int, matches: Sequence[Matches]) -> bool:
+        named = {word for match in matches for word in match.headings.get(section, ())}
+        if not named:
+            return False
+        heading = split_words(self._index.sections[section][1].title)
+        keywords = [word for word in heading if word not in self._stop_words]
+        return set(self._index.stem(keywords)) <= set(self._index.stem(list(named)))
 
     def _hit(self, number: int, terms: Sequence[Term], excerpt: tuple[str, ...] = ()) -> Hit:
         section = self._index.sections[number][1]
@@ -113,11 +127,15 @@ class Searcher:
 
 
 def _weigh_sections(sections: Sequence[tuple[str, Item]]) -> list[float]:
-    """Release notes run from their first heading to the end of their page."""
+    """Release notes run from their first heading to the end of their page.
+
+    Elsewhere, a heading with a version introduces a note on that release.
+    """
     weights = []
     notes_page = None
     for page, section in sections:
         if section.title.startswith(RELEASE_NOTES_HEADING):
             notes_page = page
-        weights.append(RELEASE_NOTES_WEIGHT if page == notes_page else 1.0)
+        is_note = page == notes_page or VERSION.search(section.title)
+        weights.append(RELEASE_NOTES_WEIGHT if is_note else 1.0)
     return weights

@@ -151,6 +151,7 @@ synonyms:
     cleanup, clean up, housekeeping, old versions, old releases, lifecycle, auto delete,
     keep last, keep the last, keep only, prune
   # Operation
+  concepts: what is HexHub, about HexHub, how does it work, how it works, how does HexHub work
   install, setup: >-
     set up, setup, deploy, deployment, self host, selfhost, on prem, on premises, spin up, stand up,
     self hosted

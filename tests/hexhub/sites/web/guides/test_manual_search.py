@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import threading
 from pathlib import Path
 from urllib.parse import quote
 
@@ -144,6 +145,44 @@ async def test_each_page_is_listed_once_and_task_pages_precede_the_reference():
     pages = [page_of(hit) for hit in await manual_search.search("drain a node")]
     assert len(pages) == len(set(pages))
     assert pages[0] == "operations/cluster"
+
+
+@pytest.mark.parametrize(
+    ("query", "target"),
+    [
+        ("rebar3 private repo setup", "clients#rebar3"),
+        ("upgrade 0.3.0", "operations/upgrade#upgrade-to-030"),
+        ("https://hub.example.com/health/ready", "monitoring/README#health-checks"),
+        ("what is HexHub?", "concepts"),
+    ],
+)
+async def test_the_first_result_links_to_the_section_that_the_query_names(query, target):
+    hit, *_ = await manual_search.search(query)
+    assert hit.ref == f"/help/manual/{target}"
+
+
+async def test_a_note_on_an_older_release_does_not_represent_its_page():
+    hit, *_ = await manual_search.search("helm chart")
+    assert page_of(hit) == "operations/kubernetes"
+    assert "before" not in hit.title
+
+
+async def test_manual_pages_are_served_while_a_search_runs(monkeypatch):
+    started, finish = threading.Event(), threading.Event()
+
+    def blocked_search(_searcher, _query):
+        started.set()
+        finish.wait()
+        return []
+
+    monkeypatch.setattr(Searcher, "search", blocked_search)
+    search = asyncio.create_task(manual_search.search("sso"))
+    try:
+        assert await asyncio.to_thread(started.wait, 120)
+        assert await asyncio.wait_for(manual.page("sso"), 120)
+    finally:
+        finish.set()
+        await search
 
 
 async def test_an_excerpt_marks_the_matches():
