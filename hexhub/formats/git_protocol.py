@@ -76,17 +76,18 @@ def packet(data: bytes) -> bytes:
 
 
 def advertise(commits: Mapping[str, str], latest: str | None) -> bytes:
-    """Encode the ref list for commit IDs by version. HEAD is the version `latest`."""
+    """Encode the ref list for commit IDs by version. HEAD is `latest`, if that has one."""
     from dulwich.protocol import pkt_seq
 
     tags = sorted((git_names.tag(version), id) for version, id in commits.items())
-    head = f"{'0' * 40} capabilities^{{}}\0{CAPABILITIES}"
-    if latest is not None:
-        branch = f"refs/heads/release/{git_names.tag(latest)}"
-        head = f"{commits[latest]} HEAD\0{CAPABILITIES} symref=HEAD:{branch}"
     # Gleam fetches only branches, and the tags that point at them.
     refs = [f"{id} refs/{kind}/{tag}" for kind in ("heads/release", "tags") for tag, id in tags]
-    lines = (f"{line}\n".encode() for line in (head, *refs))
+    capabilities = CAPABILITIES
+    if latest is not None and latest in commits:
+        refs.insert(0, f"{commits[latest]} HEAD")
+        capabilities += f" symref=HEAD:refs/heads/release/{git_names.tag(latest)}"
+    first, *others = refs or [f"{'0' * 40} capabilities^{{}}"]
+    lines = (f"{line}\n".encode() for line in (f"{first}\0{capabilities}", *others))
     return pkt_seq(b"# service=git-upload-pack\n") + pkt_seq(*lines)
 
 

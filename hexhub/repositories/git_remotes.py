@@ -10,12 +10,14 @@ import hashlib
 import struct
 from array import array
 from collections.abc import AsyncIterator, Iterator, Sequence
+from dataclasses import dataclass
 from weakref import WeakValueDictionary
 
 from cachetools import LRUCache
 
 from hexhub.errors import NotFound, TooLarge, Unavailable
 from hexhub.schema import Release
+from hexhub.storage.damage import Damaged
 from hexhub.storage.unpacked import GIT_LOADS_MAX, MAX_WAIT_S, Pack, PackCache
 from hexhub.storage.unpacked.archives import GIT_HEAD
 
@@ -25,23 +27,50 @@ OBJECTS_MAX = 500_000
 CHUNK_SIZE = 256 * 1024
 
 
+@dataclass(frozen=True, slots=True)
+class Commits:
+    """Releases by commit ID, and those whose ID is unknown because their tarball is damaged."""
+
+    releases: dict[str, Release]
+    damaged: list[Release]
+
+    def require_complete(self) -> None:
+        """Raise Damaged if a commit that is not listed may exist nonetheless."""
+        if self.damaged:
+            release = self.damaged[0]
+            raise Damaged(
+                f"the tarball of {release.package} {release.version} is missing or damaged; "
+                "ask an administrator to run `hexhub storage verify`"
+            )
+
+
 class GitRemotes:
-    """Methods raise Unavailable if a tarball cannot be loaded, and never return a partial result."""
+    """Methods raise Unavailable during a storage outage, instead of returning a partial result."""
 
     def __init__(self, unpacked: PackCache) -> None:
         self._unpacked = unpacked
         self._commits: LRUCache[bytes, str] = LRUCache(COMMITS_MAX)
         self._selecting: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
 
-    async def commits(self, releases: Sequence[Release]) -> dict[str, Release]:
+    async def commits(self, releases: Sequence[Release]) -> Commits:
         """Return the releases by commit ID, in order. An invalid tarball has no commit."""
         ids = {each.outer_checksum: self._commits.get(each.outer_checksum) for each in releases}
         missing = [checksum for checksum, id in ids.items() if id is None]
+        damaged = set()
+
+        async def load(checksum: bytes) -> None:
+            try:
+                ids[checksum] = await self._commit(checksum)
+            except Damaged:
+                damaged.add(checksum)
+
         # Small batches let other packages take turns in the build queue.
         for start in range(0, len(missing), GIT_LOADS_MAX):
-            batch = missing[start : start + GIT_LOADS_MAX]
-            ids.update(zip(batch, await asyncio.gather(*map(self._commit, batch)), strict=True))
-        return {id: each for each in releases if (id := ids[each.outer_checksum])}
+            await asyncio.gather(*map(load, missing[start : start + GIT_LOADS_MAX]))
+        return Commits(
+            {id: each for each in releases if (id := ids[each.outer_checksum])},
+            [each for each in releases if each.outer_checksum in damaged],
+        )
 
     async def _commit(self, checksum: bytes) -> str | None:
         try:
@@ -55,6 +84,9 @@ class GitRemotes:
     async def _open(self, checksum: bytes) -> Pack:
         try:
             return await self._unpacked.get("git", checksum)
+        except Damaged:
+            self._commits.pop(checksum, None)  # so that the next ref list omits the release
+            raise
         except OSError as error:
             raise Unavailable(f"cannot build the Git objects: {error.strerror}") from error
 

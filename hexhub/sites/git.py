@@ -26,10 +26,12 @@ from hexhub.errors import (
 from hexhub.formats import git_protocol
 from hexhub.formats.git_protocol import FetchRequest
 from hexhub.formats.rate_limits import READ
+from hexhub.formats.version import sort_key
 from hexhub.http import auth, bodies, responses
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
+from hexhub.repositories.git_remotes import Commits
 from hexhub.schema import PUBLIC, Downloads, Release
 from hexhub.sites.shared import archives, git_releases
 
@@ -79,8 +81,14 @@ async def list_refs(call: Call) -> StreamResponse:
     commits = await _permitted_commits(call)
     if commits is None:
         raise NotFound(NOT_FOUND)
-    latest = packages.latest(commits.values())
-    ids = {release.version: id for id, release in commits.items()}
+    if not commits.releases:
+        commits.require_complete()
+    # A damaged latest release leaves no HEAD, so that no clone gets an older one instead.
+    releases = [*commits.releases.values(), *commits.damaged]
+    if commits.damaged:
+        releases.sort(key=lambda each: sort_key(each.version), reverse=True)
+    latest = packages.latest(releases)
+    ids = {release.version: id for id, release in commits.releases.items()}
     body = await asyncio.to_thread(git_protocol.advertise, ids, latest.version if latest else None)
     return Response(body=body, headers=_headers("advertisement"))
 
@@ -89,15 +97,16 @@ async def list_refs(call: Call) -> StreamResponse:
 async def upload_pack(call: Call) -> StreamResponse:
     """Send the Git objects of the requested releases."""
     request = await _read_request(call)
-    commits = await _permitted_commits(call) or {}
-    if not request.wants <= commits.keys():
+    commits = await _permitted_commits(call) or Commits({}, [])
+    if not request.wants <= commits.releases.keys():
         await call.hub.store.barrier()  # the ref list may come from a node that is ahead
-        commits = await _permitted_commits(call) or {}
-    if unknown := request.wants - commits.keys():
+        commits = await _permitted_commits(call) or Commits({}, [])
+    if unknown := request.wants - commits.releases.keys():
+        commits.require_complete()
         return _refuse(f"{min(unknown)} is not an available release of this package")
     if not (request.done and request.wants):
         return Response(body=request.acknowledge(), headers=_headers("result"))
-    releases = [release for id, release in commits.items() if id in request.wants]
+    releases = [release for id, release in commits.releases.items() if id in request.wants]
     try:
         packfile = await call.hub.files.git.packfile(releases)
     except TooLarge as error:
@@ -112,7 +121,7 @@ async def receive_pack(call: Call) -> StreamResponse:
     raise Forbidden(READ_ONLY)
 
 
-async def _permitted_commits(call: Call) -> dict[str, Release] | None:
+async def _permitted_commits(call: Call) -> Commits | None:
     key = archives.repository(call), call.path["name"].removesuffix(".git")
     releases = await asyncio.to_thread(git_releases.permitted, call.hub, *key)
     return None if releases is None else await call.hub.files.git.commits(releases)

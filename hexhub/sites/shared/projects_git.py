@@ -47,11 +47,12 @@ async def verify(hub: Hub, locked: LockedRelease, may_see: Callable[[str], bool]
         stated = view.get(Release, *key, locked.version)
     # The stated version is only a hint that saves building the other commits.
     commits = await hub.files.git.commits([stated] if stated else [])
-    if locked.commit not in commits:
+    if locked.commit not in commits.releases:
         releases = await table_scans.collect_rows(hub.store, Release, *key)
         expired = await table_scans.collect_rows(hub.store, ExpiredRelease, *key)
         commits = await hub.files.git.commits([*releases, *(row.release for row in expired)])
-    if (release := commits.get(locked.commit)) is None:
+    if (release := commits.releases.get(locked.commit)) is None:
+        commits.require_complete()
         return locked
     return replace(locked, version=release.version, checksum=release.outer_checksum.hex())
 

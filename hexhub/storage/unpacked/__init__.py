@@ -19,6 +19,7 @@ from cachetools import LRUCache
 
 from hexhub.errors import Malformed, NotFound, Unavailable
 from hexhub.storage import Storage, open_referenced
+from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.unpacked import archives
 from hexhub.storage.unpacked.pack import File, Pack, PackedFile
@@ -129,7 +130,7 @@ class PackCache:
         path.parent.mkdir(parents=True, exist_ok=True)
         # A damaged read must not be cached as an invalid release, or as another commit.
         if kind == "git" and hashlib.sha256(archive).hexdigest() != path.stem:
-            raise Unavailable("a tarball is damaged in the storage of this node")
+            raise Damaged("a tarball is damaged in the storage of this node")
         pack = Pack.write(path, _READERS[kind](archive))
         # Eviction lists the whole cache, and one Git fetch can write hundreds of small packs.
         self._written += pack.disk_size

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gzip
+import hashlib
 import html
 import random
 import re
@@ -207,6 +208,31 @@ async def test_a_storage_failure_is_never_a_partial_result(hub, mara, monkeypatc
         assert (
             await mara.post("/api/check", data=manifest(hub.hub.url, commit(OLD)))
         ).status == 503
+    monkeypatch.undo()
+    assert (await mara.get(REFS)).body.count(b"refs/tags/") == 2
+
+
+@pytest.mark.parametrize("cached_id", [False, True])
+@pytest.mark.parametrize(("lost", "intact"), [(OLD, NEW), (NEW, OLD)], ids=["older", "latest"])
+async def test_a_lost_tarball_affects_only_its_release(
+    hub, mara, git, monkeypatch, lost, intact, cached_id
+):
+    async def open_intact(checksum, original=hub.hub.storage.open):
+        if checksum == hashlib.sha256(lost).digest():
+            raise NotFound
+        return await original(checksum)
+
+    if cached_id:
+        await mara.get(REFS)
+        hub.hub.files.unpacked.clear()
+    monkeypatch.setattr(hub.hub.storage, "open", open_intact)
+    assert (await mara.post(UPLOAD, data=want(commit(lost)))).status == 503
+    await git("clone", "--bare", hub.url + REMOTE, "clone")
+    assert (await git("-C", "clone", "rev-list", "--all")).split() == [commit(intact)]
+    assert (b" HEAD\0" in (await mara.get(REFS)).body) == (intact is NEW)
+    for release, status in ((intact, 200), (lost, 503)):
+        lock = manifest(hub.hub.url, commit(release))
+        assert (await mara.post("/api/check", data=lock)).status == status
     monkeypatch.undo()
     assert (await mara.get(REFS)).body.count(b"refs/tags/") == 2
 
