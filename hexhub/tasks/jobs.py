@@ -21,7 +21,7 @@ from cluster import Change, ClusterError
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import jobs
 from hexhub.errors import HubError, StateConflict, TooLarge
-from hexhub.schema import Job
+from hexhub.schema import Job, User
 from hexhub.tasks.operations import Operations, enclosing_job
 
 if TYPE_CHECKING:
@@ -190,6 +190,10 @@ class Jobs:
         if not self._running or change.keys is None:
             return
         for record, key in change.keys:
+            if record is User:  # The next progress write checks the user's access.
+                for progress in self._active.values():
+                    if progress.job.by == f"user:{key[0]}":
+                        progress.moved.set()
             task = self._running.get(key[0]) if record is Job else None
             if task is None:
                 continue

@@ -15,7 +15,7 @@ from cluster import Transaction, View
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import NotFound, StateConflict
-from hexhub.schema import Job
+from hexhub.schema import Job, User
 
 HISTORY_MAX = 100
 """The number of jobs that are retained."""
@@ -76,8 +76,11 @@ def _is_needed(job: Job, now: datetime) -> bool:
 
 
 def save_progress(tx: Transaction, job: Job) -> bool:
-    """Store a job's progress. Returns whether cancellation was requested."""
+    """Store a job's progress, and stop it if its user lost access. Returns whether it must stop."""
     stored = tx.get(Job, job.id)
+    if stored is not None and job.state == "running" and job.stoppable and _lost_access(tx, job):
+        _request_stop(tx, audit.OPERATOR, stored, job.seen_at)
+        stored = tx.get(Job, job.id)
     stop = stored is not None and stored.stop
     tx.put(
         msgspec.structs.replace(
@@ -90,9 +93,21 @@ def save_progress(tx: Transaction, job: Job) -> bool:
     return stop
 
 
+def _lost_access(view: View, job: Job) -> bool:
+    """Whether the administrator who started a job has since been suspended, demoted or deleted."""
+    kind, _, username = job.by.partition(":")
+    if kind != "user":
+        return False
+    user = view.get(User, username)
+    return user is None or user.disabled or not user.admin
+
+
 def stop(tx: Transaction, origin: Origin, id: str, now: datetime) -> None:
     """Ask the working node to stop a job. Raises NotFound, StateConflict."""
-    job = find(tx, id)
+    _request_stop(tx, origin, find(tx, id), now)
+
+
+def _request_stop(tx: Transaction, origin: Origin, job: Job, now: datetime) -> None:
     if job.state == "running" and not job.stop:
         if not job.stoppable:
             raise StateConflict(f"{job.kind} cannot be stopped safely: wait until it has finished")

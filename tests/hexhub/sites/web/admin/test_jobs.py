@@ -12,12 +12,14 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
+from msgspec.structs import replace
 
-from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, StorageFull
 from hexhub.mirror import verification
-from hexhub.schema import AuditRecord, CachedFile, Job
+from hexhub.schema import AuditRecord, CachedFile, Job, User
 from hexhub.tasks.jobs import Progress
 from tests.hexhub import hubs, mirrors
 from tests.hexhub.browser import Browser, Page
@@ -285,6 +287,37 @@ async def test_work_tells_how_far_it_is_and_can_be_stopped(place: Place) -> None
     page = await place.root.get(f"/admin/jobs/{id}")
     assert "stopped" in page.text
     assert "data-live" not in page.text
+
+
+@pytest.mark.parametrize("change", [{"disabled": True}, {"admin": False}])
+async def test_a_job_stops_when_its_user_loses_access(place: Place, change) -> None:
+    store, now, finish = place.hub.store, place.hub.now(), asyncio.Event()
+    user = User(username="leaving", admin=True, created_at=now, updated_at=now)
+    await store.transact(lambda tx: tx.put(user))
+
+    async def work(_: Progress) -> str:
+        await finish.wait()
+        return "finished"
+
+    async def start(origin, about, stoppable=True):
+        job = replace(place.hub.jobs.new_job("backup.create", about), stoppable=stoppable)
+        return place.hub.jobs.progress_of((await place.hub.jobs.start(origin, job, work)).id)
+
+    origin = Origin(Actor(user=user))
+    started = [
+        await start(origin, "unstoppable", stoppable=False),
+        await start(OPERATOR, "another's"),
+        await start(origin, "stoppable"),
+    ]
+    await store.transact(lambda tx: tx.put(replace(user, **change)))
+    await started[-1].ended.wait()
+    finish.set()
+    for each in started:
+        await each.ended.wait()
+    assert [each.job.state for each in started] == ["done", "done", "stopped"]
+    with store.view() as view:
+        stops = [row for row in view.scan(AuditRecord) if row.action == "job.stop"]
+    assert (stops[-1].by, stops[-1].params["about"]) == ("operator", "stoppable")
 
 
 async def test_work_of_a_node_that_fell_silent_counts_as_broken_off(place: Place) -> None:
