@@ -11,6 +11,10 @@ from hexhub.cli import input_files
 from hexhub.cli.deleting import Consent, confirmation_options
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.transport import EXIT_CODES
+from hexhub.errors import Malformed
+
+INVALID = EXIT_CODES[422]
 
 
 @click.group("signing-key", cls=CommandGroup)
@@ -55,7 +59,10 @@ def rotate(options: Options, to_file: Path | None, consent: Consent, as_json: bo
     commands. Lock files and API keys stay valid, and no node needs a restart.
     """
     body = {"private_key": input_files.read_text(to_file)} if to_file else {}
-    old = options.request("GET", "/signing-keys")["keys"][0]["fingerprint"]
+    keys = options.request("GET", "/signing-keys")["keys"]
+    if to_file:
+        _check_new_key(to_file, body["private_key"], {key["fingerprint"] for key in keys})
+    old = keys[0]["fingerprint"]
     what = f"the signing key {old} and replace it (every client must then install the new key)"
     if not consent.confirm(what, as_json, asks_always=True):
         return
@@ -81,6 +88,18 @@ def instructions(options: Options, as_json: bool) -> None:
         raise Failed("the signing key has never been rotated, so clients need no change")
     steps = _client_steps(value)
     show(steps, as_json, _format_steps(steps))
+
+
+def _check_new_key(file: Path, pem: str, used: set[str]) -> None:
+    """Apply the node's checks before the prompt, and in a dry run."""
+    from hexhub.formats import signing_key as key_format
+
+    try:
+        key = key_format.load_private_key(pem.encode())
+    except Malformed as error:
+        raise Failed(f"{file}: {str(error).removeprefix('signing key: ')}", INVALID) from None
+    if key_format.fingerprint(key) in used:
+        raise Failed(f"{file}: the key was already used by this hub; supply a new key", INVALID)
 
 
 def _client_steps(value: dict[str, Any]) -> dict[str, Any]:

@@ -184,7 +184,11 @@ async def test_rotation_is_confirmed_listed_and_audited(node):
 async def test_a_supplied_key_must_be_private_and_unused(node, tmp_path, new):
     async def rotate_to(pem):
         (tmp_path / "key.pem").write_bytes(pem)
-        return await node("signing-key", "rotate", "--yes", "--to-file", str(tmp_path / "key.pem"))
+        command = ("signing-key", "rotate", "--to-file", str(tmp_path / "key.pem"))
+        dry_run, done = await node(*command, "--dry-run"), await node(*command, "--yes")
+        assert dry_run.code == done.code
+        assert done.code in (0, 5)
+        return done
 
     for pem in (b"", signing_key.public_key_pem(new)):
         assert "not a PEM private key" in (await rotate_to(pem)).err
