@@ -96,7 +96,7 @@ class Eraser:
         return _Position(cluster, view.applied, frozenset(pending))
 
     def _load(self) -> _Position:
-        with suppress(OSError, msgspec.DecodeError):
+        with suppress(OSError, msgspec.DecodeError, UnicodeDecodeError):
             if self._path is not None:
                 return msgspec.msgpack.decode(self._path.read_bytes(), type=_Position)
         return _Position()

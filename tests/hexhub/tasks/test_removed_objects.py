@@ -69,6 +69,9 @@ async def test_restart_erases_only_the_removals_that_it_missed(
     await remove(hub)
     assert await restarted().erase_removed() == 1
     assert await restarted("restored").erase_removed() == 2
+    saved = tmp_path / "derived" / "erased"
+    saved.write_bytes(saved.read_bytes().replace(b"restored", b"\xff" * 8))
+    assert await restarted("restored").erase_removed() == 2
 
 
 async def test_object_that_was_still_referenced_is_erased_after_a_restart(
