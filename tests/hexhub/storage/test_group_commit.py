@@ -161,7 +161,7 @@ class Power:
     """Copies what a loss of power might leave at random steps of those who write.
 
     Of a journal there is what was synced, and any part of the rest. Of an object's own file there is
-    anything, unless the whole file system was synced since.
+    anything, unless the whole file system was synced since, or the file and then its folder were.
     """
 
     def __init__(
@@ -175,13 +175,16 @@ class Power:
         self.losses: list[tuple[Path, dict[bytes, bytes], set[bytes]]] = []
         self._synced: dict[str, int] = {}
         self._durable: set[str] = set()
+        self._written_through: set[Path] = set()
+        self.may_checkpoint = threading.Event()
         self._lock = threading.RLock()
-        for call in ("pwrite", "fsync", "rename", "unlink"):
+        for call in ("open", "pwrite", "fsync", "rename", "unlink"):
             monkeypatch.setattr(os, call, self._step(getattr(os, call)))
         real = FileSystem.sync
 
         def sync(system: FileSystem) -> None:
             there = {path.name for path in folder.glob("storage/??/*")}
+            self.may_checkpoint.wait()
             real(system)
             self._durable |= there
 
@@ -190,14 +193,24 @@ class Power:
     def _step(self, call: Callable[..., Any]) -> Callable[..., Any]:
         def step(*arguments: Any, **more: Any) -> Any:
             with self._lock:
-                if self.chance.random() < 0.1 and len(self.losses) < 12:
+                if call.__name__ == "open":
+                    if arguments[1] & os.O_SYNC == os.O_SYNC:
+                        self._written_through.add(Path(arguments[0]))
+                    return call(*arguments, **more)
+                if self.chance.random() < 0.1 and len(self.losses) < 40:
                     self._lose()
                 done = call(*arguments, **more)
                 if call.__name__ == "fsync":
                     path = Path(os.readlink(f"/proc/self/fd/{arguments[0]}"))
                     self._synced[path.name] = path.stat().st_size  # of a folder it is not used
+                    self._durable |= {
+                        each.name for each in self._written_through if each.parent == path
+                    }
                 if call.__name__ == "rename":
-                    self._durable.discard(Path(arguments[1]).name)
+                    source, target = map(Path, arguments[:2])
+                    self._durable.discard(target.name)
+                    if source in self._written_through:
+                        self._written_through ^= {source, target}
             return done
 
         return step
@@ -246,7 +259,12 @@ async def test_no_loss_of_power_takes_what_was_acknowledged(
                     await storage.erase(checksum)
                     power.erased.add(checksum)
 
-        await asyncio.gather(*(work(name) for name in range(6)))
+        if seed % 2:  # Otherwise both journals fill up, and objects are then synced one by one.
+            power.may_checkpoint.set()
+        try:
+            await asyncio.gather(*(work(name) for name in range(6)))
+        finally:
+            power.may_checkpoint.set()
         await storage.close()
     assert journals(folder) == []
     assert len(power.losses) > 3
