@@ -129,7 +129,6 @@ NOT_CHANGES = {
     "batches.run_batch": "each operation writes its own records",
     "batches.start": "each operation writes its own records",
     "jobs.delete_old": "old rows",
-    "jobs.save_progress": "the progress of a job",
     "keys.record_uses": "a count",
     "mail_queue.claim": "the queue",
     "approvals_eligibility.cancel": "a part of a change",

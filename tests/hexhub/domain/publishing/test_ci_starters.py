@@ -79,7 +79,7 @@ async def test_a_mapped_starter_is_shown_and_refused_after_the_mapping_is_remove
     await stage(ci, user_login="o-lee", user_id="7")
     await operate(hub, ci_logins.remove, "ci", "o-lee")
     page = await (await signed_in(hub, "vera")).get(PAGE)
-    assert "<dt>CI run started by</dt><dd>olaf " in page.text
+    assert "<dt>CI run started by</dt> <dd> olaf " in " ".join(page.text.split())
     assert "not identified" not in page.text
     assert (await approve(hub, "olaf"), await approve(hub, "vera")) == (403, 303)
     record = approval_record(hub)
