@@ -45,7 +45,7 @@ pytestmark = pytest.mark.release
 NO_BUSY_WAITING = {"ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"}
 BY_HAND, WORKLOAD = "mix: Publish", "GitHub: .*workload identity"
 STEP = re.compile(
-    r'<pre [^>]*aria-label="([^"]*)">(.*?)</pre></div>\s*(?:<p[^>]*>(.*?)</p>)?', re.S
+    r'<pre [^>]*aria-label="([^"]*)">(.*?)</pre>\s*</div>\s*(?:<p[^>]*>(.*?)</p>)?', re.S
 )
 
 
