@@ -186,6 +186,7 @@ def test_over_an_air_gap(lab: Lab, hub: Hub) -> None:
     shutil.copy(client.directory / "mix.lock", hub.machine.directory)
     hub.machine.environment["HOME"] = str(client.home)
     hub.run(outside)
+    hub.stop()  # It polls the upstream's lists.
     lab.way.requests.clear()
     far = lab.hub("inside")
     shutil.copy(hub.machine.directory / "mirror.tar", far.machine.directory)
