@@ -38,6 +38,7 @@ async def check(folder, size, chosen, routes):
         pytest.param(aged.LARGE, marks=pytest.mark.long, id="large-with-full-audit-log"),
     ],
 )
+@pytest.mark.timeout(3600)  # CPU-bound: over 15 minutes on a slow machine
 async def test_data_routes(tmp_path, size):
     await check(tmp_path, size, scenarios.DATA, required_routes() - maintenance_routes())
 
