@@ -27,6 +27,11 @@ def _lock(data_dir: Path) -> AbstractContextManager[None]:
     return hold_lock(data_dir / CLUSTER) if (data_dir / CLUSTER / LOCK).exists() else nullcontext()
 
 
+def has_replaced_data(data_dir: Path) -> bool:
+    """Whether this or an earlier, interrupted restore has moved data aside."""
+    return any(data_dir.glob(f"{PREFIX}*"))
+
+
 def set_aside(data_dir: Path, retained: Iterable[Path]) -> Path | None:
     """Move the node's data into a new subdirectory, and return it; None if there is no data.
 

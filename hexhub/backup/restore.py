@@ -53,6 +53,8 @@ class Target:
     root: bytes
     shared_storage: bool = False
     """Whether the storage is outside the data directory, and so needs an ownership marker."""
+    has_replaced_data: bool = False
+    """Whether a replaced hub's tables are retained, which may reference the stored objects."""
 
 
 class Backup(Protocol):
@@ -140,6 +142,8 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     backend = backend_of(target.storage)
     writes_shared = target.shared_storage and not header.tables_only
     claims = writes_shared and await ownership.is_unused(backend)
+    if target.has_replaced_data and not target.shared_storage:
+        await _protect_objects(backend, header)
     checked = await backup.unpack(made, target.storage, progress)
     await asyncio.to_thread(
         restore_tables, made / CLUSTER, made / TABLES.rstrip("/"), name=target.node
@@ -159,6 +163,15 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     shutil.rmtree(made)
     sync_folder(target.data_dir)
     return checked
+
+
+async def _protect_objects(backend: ownership.Backend, header: Header) -> None:
+    """Record the original hub as the owner of existing objects, so that deletion needs a takeover.
+
+    Without a marker, storage inside the data directory belongs to any hub that runs there.
+    """
+    if ownership.OWNER not in await backend.list_markers() and not await backend.is_empty():
+        await ownership.write_claim(backend, ownership.Marker(header.cluster, header.node))
 
 
 async def _unpack(

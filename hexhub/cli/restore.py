@@ -108,6 +108,7 @@ class Restore:
                 storage=storage,
                 root=root,
                 shared_storage=not storage_ownership.is_private(config),
+                has_replaced_data=replacement.has_replaced_data(config.data_dir),
             )
             with self.progress("restored") as step:
                 return await restore.restore(backup, old, target, step)

@@ -182,6 +182,31 @@ async def test_one_takeover_resumes_collection_and_backups_after_a_restore(site)
         await site.assert_blocked(original)
 
 
+@pytest.mark.parametrize("tables_only", [False, True])
+async def test_replace_retains_the_objects_in_the_data_directory_until_a_takeover(
+    site, tables_only
+):
+    data, file = site.folder / "hub/data", str(site.folder / "hub.tar.gz")
+    # The storage stays in place for a backup without objects, and if a setting names it.
+    settings = {"SECRET_KEY_BASE": SECRET}
+    settings |= {} if tables_only else {"STORAGE_PATH": str(data / "storage")}
+    async with operated(data.parent, **settings) as node:
+        await publish(node.hub, "acorn")
+        options = ["--tables-only"] * tables_only
+        assert (await node("backup", "create", file, "--without-secrets", *options)).code == 0
+        await publish(node.hub, "birch")
+    environ = settings | {"DATA_DIR": str(data)}
+    output = await asyncio.to_thread(run, "backup", "restore", file, "--replace", environ=environ)
+    assert output.code == 0, output
+    backdate(data / "storage")
+    async with operated(data.parent, **settings) as node:
+        await run_task(node.hub, "storage_sweep")
+        assert len(list(data.glob("storage/??/*"))) == 2
+        assert (await node("takeover", "--yes")).code == 0
+        await run_task(node.hub, "storage_sweep")
+        assert len(list(data.glob("storage/??/*"))) == 1
+
+
 async def test_a_takeover_covers_the_directories_of_other_members(site):
     await create_hub(site)
     await site.restore("new")
