@@ -194,6 +194,6 @@ def _refuse_rollback(
             if lists is not None and (listed := lists.package(new.name)) is not None:
                 before, after = versions_of(old), versions_of(new)
                 restored = after - before <= listed.versions or lists.as_of > at
-                if restored and listed.versions.isdisjoint(before - after):
+                if restored and verification.explains_omissions(old, new, listed):
                     return
         raise

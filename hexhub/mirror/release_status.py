@@ -124,7 +124,10 @@ class ReleaseStatuses:
         except (HubError, TimeoutError):
             pass
         found = self.known(name, version, package)
-        if found.state is State.PRESENT and self._removals.is_disputed(name, version):
+        if found.state is State.PRESENT and (
+            self._removals.is_disputed(name, version)
+            or (stale and await self._is_flagged_since(name, found))
+        ):
             return ReleaseStatus(State.UNDETERMINED, None, package)
         if found.state is State.UNDETERMINED and absent_at is not None:
             # Another member may have fetched the entry and recorded a removal just now.
@@ -135,6 +138,19 @@ class ReleaseStatuses:
             if found.state is State.UNDETERMINED:
                 return ReleaseStatus(State.ABSENT, absent_at, package)
         return ReleaseStatus(found.state, found.as_of, package, found.release, stale)
+
+    async def _is_flagged_since(self, name: str, cached: ReleaseStatus) -> bool:
+        """Whether newer lists show an advisory or retirement for a release that looks clean."""
+        release, row = cached.release, self._mirror.copies.get("versions")
+        if release is None or release.retired or release.advisory_indexes:
+            return False
+        if row is None or cached.as_of is None or self._removals.validated_at(row) <= cached.as_of:
+            return False
+        with suppress(HubError):
+            lists = await self._mirror.verified.cached_lists()
+            if listed := lists and lists.package(name):
+                return release.version in listed.retired | listed.with_advisories
+        return False
 
     async def _current_entry(
         self, name: str, version: str, checksum: str | None

@@ -22,6 +22,8 @@ from cluster import ClusterError
 from hexhub.domain.operations import cached_files
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire
+from hexhub.mirror import verification
+from hexhub.mirror.signed_lists import ListedPackage
 from hexhub.mirror.upstream import AccessDenied
 from hexhub.schema import CachedFile, UpstreamRemoval
 
@@ -82,24 +84,33 @@ class UpstreamRemovals:
             return False
         return self._mirrored.checked_at(row) <= dispute[0] and version not in dispute[1]
 
-    async def _dispute(self, name: str, served: Set[str]) -> Set[str]:
-        """Note that the upstream serves only these versions, and return those that it lists."""
+    async def _dispute(self, name: str, served: Set[str]) -> ListedPackage | None:
+        """Note that the upstream serves only these versions, and return its list entries."""
         row = self._copies.get(f"packages/{name}")
         if row is None:
             return await self._listed(name)
         checked_at = self._mirrored.checked_at(row)
         self._disputes[name] = (checked_at, served)
         listed = await self._listed(name)
-        self._disputes[name] = (checked_at, served | listed)
+        self._disputes[name] = (checked_at, served | _versions(listed))
         return listed
 
     async def confirm(self, package: wire.RegistryPackage) -> bool:
         """Whether the signed lists contain exactly the releases of this registry entry."""
         try:
             served = versions_of(package)
-            return await self._dispute(package.name, served) == served
+            return _versions(await self._dispute(package.name, served)) == served
         except HubError:
             return False
+
+    async def confirm_change(self, old: wire.RegistryPackage, new: wire.RegistryPackage) -> bool:
+        """Whether the signed lists rule out that `new` is a replay of an entry before `old`."""
+        try:
+            listed = await self._dispute(new.name, versions_of(new))
+        except HubError:
+            return False
+        is_listed = versions_of(new) <= _versions(listed)
+        return is_listed and verification.explains_omissions(old, new, listed)
 
     async def record_changes(
         self,
@@ -225,9 +236,10 @@ class UpstreamRemovals:
         except HubError:
             return False
         kind, _, about = rest.partition("/")
-        if listed and (kind != "releases" or about.partition("/")[0] in listed):
+        versions = _versions(listed)
+        if versions and (kind != "releases" or about.partition("/")[0] in versions):
             return False
-        if not listed:
+        if not versions:
             await self.evict_package(name, self._mirrored.now())
         self._mirrored.evict(row.path)
         return True
@@ -245,13 +257,16 @@ class UpstreamRemovals:
             await self.record_missing(package, self.validated_at(row), frozenset(), at)
         self._mirrored.evict(row.path)
 
-    async def _listed(self, name: str) -> Set[str]:
-        """Return a package's versions from the current upstream lists; empty if it is unlisted.
+    async def _listed(self, name: str) -> ListedPackage | None:
+        """Return a package's entries in the current upstream lists; None if it is unlisted.
 
         Raises HubError if the lists are unavailable or disagree, which means that one is stale.
         """
-        listed = (await self._files.lists(LIST_MAX_AGE)).package(name)
-        return listed.versions if listed else frozenset()
+        return (await self._files.lists(LIST_MAX_AGE)).package(name)
+
+
+def _versions(listed: ListedPackage | None) -> Set[str]:
+    return listed.versions if listed else frozenset()
 
 
 def versions_of(package: wire.RegistryPackage) -> set[str]:

@@ -13,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import load_der_public_key
 
 from hexhub.errors import BadUpstreamResponse, CannotStart, Malformed
 from hexhub.formats import registry as wire, signing_key
+from hexhub.mirror.signed_lists import ListedPackage
 from hexhub.schema import PUBLIC
 
 RESOURCE_SIZE_MAX = 32 * 1024 * 1024
@@ -147,6 +148,26 @@ def refuse_rollback(
         raise RolledBack(
             f"{new.name} was rolled back: the old release {came[0].version} was not listed before"
         )
+
+
+def explains_omissions(
+    old: wire.RegistryPackage, new: wire.RegistryPackage, listed: ListedPackage | None
+) -> bool:
+    """Whether something other than a replay explains each release of `old` that `new` lacks.
+
+    A removal changes the lists. The rules of an upstream hub do not, but a replay lacks only the
+    latest releases. Omitting a retired or vulnerable release gains an attacker nothing.
+    """
+    if listed is None:
+        return True
+    served = {release.version for release in new.releases}
+    latest = max((each.published_at for each in new.releases if each.published_at), default=None)
+    unexplained = listed.versions - served - listed.retired - listed.with_advisories
+    return all(
+        latest is not None and release.published_at is not None and release.published_at < latest
+        for release in old.releases
+        if release.version in unexplained
+    )
 
 
 def refuse_list_rollback(old: dict[str, bytes], new: dict[str, bytes], *, dated: bool) -> None:

@@ -125,7 +125,7 @@ class VerifiedFiles:
             try:
                 verification.refuse_rollback(before, new, self.cache.checked_at(old))
             except verification.RolledBack:
-                if not await self.removals.confirm(new):
+                if not await self.removals.confirm_change(before, new):
                     raise
             await self.removals.record_changes(old, before, new)
         self._remember(fetched.checksum, new)

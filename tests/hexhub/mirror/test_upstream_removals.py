@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import Path
 from unittest.mock import patch
 
 import msgspec
@@ -13,6 +14,7 @@ import pytest_asyncio
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules
+from hexhub.formats import registry as wire, signing_key
 from hexhub.mirror.release_status import State
 from hexhub.sites.shared import rule_verdicts
 from tests.hexhub.browser import Browser
@@ -130,6 +132,49 @@ async def test_a_removed_release_does_not_come_back_by_a_replay(staff: Staff) ->
     pair.between.replayed["/packages/pine"] = old
     await staff.later("/packages/pine")
     assert (await pair.get("/packages/pine")).body == now
+
+
+async def test_entries_that_an_upstream_hub_filters_are_followed(
+    staff: Staff, upstream_keys: tuple[Path, Path]
+) -> None:
+    """A hub's rules omit releases from `packages/NAME`, but not from its lists."""
+    pair, key = staff.pair, signing_key.load_private_key(upstream_keys[0].read_bytes())
+    mirror = pair.hub.hub.mirror
+    mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
+    for version in ("1.2.0", "1.3.0"):
+        pair.upstream.clock.ahead += timedelta(minutes=1)
+        await pair.publish("pine", version)
+
+    async def versions_after_serving(*versions: str) -> tuple[str, ...]:
+        body = (await pair.upstream.nobody.get("/packages/pine")).body
+        whole = mirror.verified.unseal_package(body, "pine")
+        left = replace(whole, releases=tuple(r for r in whole.releases if r.version in versions))
+        pair.between.replayed["/packages/pine"] = wire.seal(wire.encode_package(left), key)
+        pair.hub.clock.ahead += timedelta(minutes=5)
+        return tuple(each.version for each in (await mirror.package("pine"))[1].releases)
+
+    cooldown_ended, oldest_blocked = ("1.0.0", "1.1.0", "1.2.0"), ("1.1.0", "1.2.0")
+    assert await versions_after_serving(*cooldown_ended) == cooldown_ended
+    assert await versions_after_serving(*oldest_blocked) == oldest_blocked
+    assert (await mirror.releases.lookup("pine", "1.0.0")).state is State.REMOVED
+    assert await versions_after_serving("1.1.0") == oldest_blocked  # like a replay
+    await pair.author.post(
+        "/api/packages/pine/releases/1.2.0/retire", {"reason": "security", "message": "leaks"}
+    )
+    assert await versions_after_serving("1.1.0") == ("1.1.0",)
+
+
+async def test_stale_release_that_newer_lists_flag_is_undetermined(staff: Staff) -> None:
+    """A hub returns 403 for a package whose releases are all blocked."""
+    pair, mirror = staff.pair, staff.pair.hub.hub.mirror
+    mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
+    await pair.author.post(
+        "/api/packages/pine/releases/1.1.0/retire", {"reason": "security", "message": "leaks"}
+    )
+    pair.between.fault, pair.between.only = "403", "packages/"
+    pair.hub.clock.ahead += timedelta(minutes=5)
+    states = [(await mirror.releases.lookup("pine", each)).state for each in ("1.0.0", "1.1.0")]
+    assert states == [State.PRESENT, State.UNDETERMINED]
 
 
 async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back(
