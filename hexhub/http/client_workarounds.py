@@ -4,12 +4,25 @@ from __future__ import annotations
 
 import re
 
+from hexhub.limits.retry_after import AUTO_RETRY_MAX_S
+
 READS_AS_SUCCESS = frozenset({400, 406, 408, 411, 413, 429, 503, 504})
 """Statuses that rebar3_hex prints as success on a write."""
 
 _MESSAGE_CRASHES = re.compile(r"(?<![\w/.-])hex/2\.(?:[1-4]\.|5\.0-)", re.IGNORECASE)
 """`Hex/2.2.2 (Elixir/1.18.0)` up to 2.2, `hex_core/0.15.0 hex/2.4.2` since."""
 _HEX_VERSION = re.compile(r"(?<![\w/.-])hex/([0-9]{1,4})\.([0-9]{1,4})\.", re.IGNORECASE)
+_ERLANG_CLIENT = re.compile(r"(?:hex_core|hex|mix|rebar3?)/", re.IGNORECASE)
+
+
+def retry_after_header(agent: str, seconds: int) -> dict[str, str]:
+    """Return the `Retry-After` header of a 503, or none if an Erlang client should not retry.
+
+    From OTP 28.4, its HTTP client waits for any value, and then reports only its own timeout.
+    """
+    if seconds > AUTO_RETRY_MAX_S and _ERLANG_CLIENT.match(agent):
+        return {}
+    return {"Retry-After": str(seconds)}
 
 
 def handles_auth_errors(agent: str) -> bool:

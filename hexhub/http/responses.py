@@ -98,13 +98,13 @@ def error_headers(call: Call, error: Exception) -> dict[str, str]:
     if isinstance(error, errors.Unauthenticated):
         headers["WWW-Authenticate"] = error.challenge
     if isinstance(error, errors.Unreachable):
-        headers["Retry-After"] = str(error.retry_after_s)
+        headers |= client_workarounds.retry_after_header(call.user_agent, error.retry_after_s)
     elif isinstance(error, errors.Unavailable | ClusterError) and not isinstance(
         error, KeyInvalid | TooLarge
     ):
         short = error.retry_after_s if isinstance(error, errors.Unavailable) else RETRY_AFTER_S
-        kind = type(error).__name__
-        headers["Retry-After"] = str(call.hub.retry_after.seconds(kind, short, call.now))
+        seconds = call.hub.retry_after.seconds(type(error).__name__, short, call.now)
+        headers |= client_workarounds.retry_after_header(call.user_agent, seconds)
     return headers
 
 

@@ -1,8 +1,8 @@
 """Chooses the `Retry-After` of a 503, so that clients retry only during short outages.
 
-Erlang's HTTP client, used by mix and rebar3, retries indefinitely on a value below 100 s. On a
-higher one it fails immediately and prints the message. Clients therefore wait for an election, and
-report a longer outage instead of hanging.
+Erlang's HTTP client, used by mix and rebar3, retries on a value below 100 s, before OTP 28.4
+indefinitely. It receives no header instead of a higher value, and prints the message. Clients
+therefore wait for an election, and report a longer outage instead of hanging.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ RETRY_WINDOW: Final = timedelta(seconds=20)
 """How long an outage may last before clients should stop retrying."""
 OVER_AFTER: Final = timedelta(seconds=30)
 """An outage is over once no request has encountered it for this long."""
+AUTO_RETRY_MAX_S: Final = 99
 NO_AUTO_RETRY_S: Final = 120
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from aiohttp.web import BaseRequest, Response
 
-from hexhub.http import responses, routes
+from hexhub.http import client_workarounds, responses, routes
 from hexhub.hub import utc_now
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.sites.shared import cluster_members
@@ -45,9 +45,12 @@ class NotReadyHandler:
                 message += f"; {cluster_members.describe_rejected_peers(seen)}"
             value = {"status": 503, "message": message}
         seconds = self._retry_after.seconds("waiting", responses.RETRY_AFTER_S, self._now())
+        retry = client_workarounds.retry_after_header(
+            request.headers.get("User-Agent", ""), seconds
+        )
         return Response(
             status=503,
             body=msgspec.json.encode(value),
             content_type="application/json",
-            headers={"Cache-Control": "no-store", "Retry-After": str(seconds)},
+            headers={"Cache-Control": "no-store"} | retry,
         )

@@ -332,15 +332,24 @@ async def test_ten_minutes_of_a_dead_upstream_pile_up_nobody(pair: Pair) -> None
         answers = await asyncio.gather(*(pair.get(path) for path in paths))
         assert {answer.status for answer in answers} == {503}
         assert mirrored.under_way == 0
-        retry_after = min(int(answer.headers["Retry-After"]) for answer in answers)
-        assert (retry_after >= 100) == (minute > 0)
+        assert any("Retry-After" in answer.headers for answer in answers) == (minute == 0)
     assert pair.between.total < 60
+
+
+async def test_erlang_clients_are_not_asked_to_wait_for_a_long_outage(pair: Pair) -> None:
+    agents = ("hex_core/0.15.0 hex/2.6.0 (OTP/29)", "Hex/2.0.6 (OTP/27)", "Mix/1.20.4", "curl/8")
+    pair.between.fault = "429"
+    for delay, expected in (("30", [True] * 4), ("120", [False, False, False, True])):
+        pair.between.retry_after = delay
+        answers = [await pair.get("/packages/pine", **{"User-Agent": each}) for each in agents]
+        assert ["Retry-After" in each.headers for each in answers] == expected
+        pair.hub.clock.ahead += timedelta(minutes=1)
 
 
 async def test_an_upstream_that_asks_to_wait_is_left_alone_for_as_long(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     pair.between.fault, pair.between.retry_after = "429", "120"
-    answer = await pair.get("/packages/pine")
+    answer = await pair.get("/packages/pine", **{"User-Agent": "curl/8"})
     assert (answer.status, answer.headers["Retry-After"]) == (503, "120")
     pair.between.fault = None
     pair.hub.clock.ahead = timedelta(seconds=60)

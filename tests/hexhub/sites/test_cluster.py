@@ -114,7 +114,7 @@ async def test_clients_that_would_wait_for_ever_are_told_to_give_up_when_a_troub
     for moment in (0, 12, 24, 26, 60):  # nobody asks from 26 to 60: that was one trouble
         hub.clock.ahead = timedelta(seconds=moment)
         answer = await mara.post("/api/publish", data=package("waits"))
-        told.append(int(answer.headers["Retry-After"]) < 100)
+        told.append("Retry-After" in answer.headers)
     assert told == [True, True, False, False, True]
 
 
