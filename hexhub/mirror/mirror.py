@@ -18,7 +18,7 @@ from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.operations import cached_files
 from hexhub.domain.rules import upstream_names
 from hexhub.domain.rules.release_rules import RuleSet
-from hexhub.errors import BadUpstreamResponse, NotFound
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats import registry as wire, resource_path
 from hexhub.mirror import builds, installs
 from hexhub.mirror.cache_import import CacheImport
@@ -36,6 +36,8 @@ from hexhub.mirror.upstream import Upstream
 from hexhub.mirror.upstream_licenses import UpstreamLicenses
 from hexhub.mirror.verified_files import VerifiedFiles, checksum_of
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, FormerName, Package, ReservedName
+from hexhub.storage import open_referenced
+from hexhub.storage.damage import Damaged
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
@@ -82,6 +84,7 @@ class Mirror:
         self.active_rules = active_rules
         self.quota = quota
         self._store = store
+        self._storage = storage
         self.names = PrivateNames(self, store)
         self.search = UpstreamSearch(self)
         self.releases = ReleaseStatuses(self)
@@ -274,6 +277,27 @@ class Mirror:
             kind = await self.cache_policy(path)
         await self.mirrored.repair(path, kind, path.removeprefix("api/"))
         await self.copies.flush()
+
+    async def require_stored(self, served: CachedFile) -> None:
+        """Wait until a served file is in storage, and replace a lost object. Raises Unavailable.
+
+        A small file is served from memory even if its write fails.
+        """
+        path = served.path
+        await self.copies.wait_until_stored(path)
+        row = self.copies.get(path)
+        if row is None or (row.checksum != served.checksum and row.fetched_at < served.fetched_at):
+            raise Unavailable(f"{path} could not be stored; check the hub's storage and log")
+        try:
+            await open_referenced(self._storage, row.checksum)
+        except Damaged:
+            try:
+                await self.repair(self.copies.key(path))
+            except HubError as error:
+                raise Damaged(
+                    f"{path} is missing or damaged, and downloading it again failed ({error}): "
+                    "check the upstream, or evict the file"
+                ) from None
 
     # Maintenance
 

@@ -31,10 +31,13 @@ class FileResult:
 
 async def fetch_lists(mirror: Mirror) -> list[FileResult]:
     """Cache the upstream's `names` and `versions`."""
-    return [
+    results = [
         await _fetch(mirror, "names", lambda: mirror.listing("names")),
         await _fetch(mirror, "versions", lambda: mirror.listing("versions")),
     ]
+    if all(each.status == "missing" for each in results) and await mirror.releases.has_no_lists():
+        return [FileResult(each.path, "skipped", "the upstream has no lists") for each in results]
+    return results
 
 
 async def fetch_release(
@@ -49,6 +52,8 @@ async def fetch_release(
     row = mirror.copies.get(path) if tarball.status in ("fetched", "had") else None
     if row is not None and checksum and checksum != row.checksum.hex():
         tarball = FileResult(path, "failed", "the checksum does not match the lock file")
+    elif row is not None and row.removed_at is not None:
+        tarball = FileResult(path, "removed", "the upstream removed it; mix cannot install it")
     results.append(tarball)
     if docs:
         path = f"docs/{name}-{version}.tar.gz"
@@ -136,6 +141,7 @@ async def _fetch(
     had = mirror.copies.get(path) is not None
     try:
         copy = await wait_for_download(mirror, path, get)
+        await mirror.require_stored(copy.row)
     except NotFound:
         return FileResult(path, "missing", "not found upstream, or the name is reserved")
     except HubError as error:

@@ -175,14 +175,14 @@ class ReleaseStatuses:
             if copy.state != "stale":
                 return None if name in names else self._removals.validated_at(copy.row)
         except NotFound:
-            if await self._has_no_lists():
+            if await self.has_no_lists():
                 return mirror.now()
         except (HubError, TimeoutError):
             pass
         self._lists_failed_at = mirror.now()
         return None
 
-    async def _has_no_lists(self) -> bool:
+    async def has_no_lists(self) -> bool:
         """Whether the upstream publishes no name list, as opposed to denying access to it."""
         mirror = self._mirror
         if mirror.verified.public_key == verification.hexpm_key() or mirror.copies.get("versions"):

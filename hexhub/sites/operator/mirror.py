@@ -79,7 +79,7 @@ def _belongs_to_package(row: CachedFile, name: str) -> bool:
 async def read(call: Call) -> StreamResponse:
     """The bytes of a cached file."""
     path = str(call.query.get("path"))
-    await require_mirror(call).copies.wait_until_stored(path)
+    await require_mirror(call).require_stored(_find_cached(call, path))
     row = _find_cached(call, path)
     try:
         await _verify_signature(require_mirror(call), row)

@@ -19,6 +19,7 @@ import pytest
 from hexhub.cli import bundle
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
+from hexhub.errors import Unavailable
 from hexhub.formats import registry as wire, signing_key
 from tests.hexhub import faults, hubs
 from tests.hexhub.cli.commands import Node, operated
@@ -432,3 +433,41 @@ async def test_add_waits_for_a_download_that_outlasts_the_client_timeout(world):
     await node.hub.settled(lambda: world.between.requests[f"/{path}"] > 0)
     world.between.gate.set()
     assert statuses(await adding)[path] == "fetched"
+
+
+async def test_add_fails_if_the_storage_rejects_a_file(world, monkeypatch):
+    async def refuse(spooled):
+        raise Unavailable("the disk is read-only")
+
+    await world.publish("oak")
+    node = await world.hub()
+    await succeed(node, "add", "oak")
+    await succeed(node, "evict", "--path", "tarballs/oak-1.0.0.tar")
+    monkeypatch.setattr(node.hub.hub.storage, "keep", refuse)
+    done = await node("mirror", "add", "oak")
+    assert (done.code, "oak-1.0.0.tar could not be stored" in done.out) == (1, True), done
+
+
+async def test_add_and_export_replace_a_lost_object(world):
+    await world.publish("oak")
+    node = await world.hub()
+    await succeed(node, "add", "oak")
+    checksum = node.hub.hub.mirror.copies.get("tarballs/oak-1.0.0.tar").checksum
+    (stored,) = (world.folder / "hub0/data/storage").rglob(checksum.hex())
+    for arguments in (("add", "oak"), ("export", str(world.folder / "export.tar"))):
+        stored.unlink()
+        await succeed(node, *arguments)
+        assert (await node("mirror", "verify")).code == 0
+    stored.unlink()
+    world.between.fault = "reset"
+    done = await node("mirror", "add", "oak")
+    assert (done.code, "missing or damaged" in done.out) == (1, True), done
+
+
+@pytest.mark.parametrize(("status", "code"), [("404", 0), ("403", 1)])
+async def test_add_needs_no_lists_unless_they_are_denied(world, status, code):
+    await world.publish("oak")
+    node = await world.hub()
+    await node.hub.nobody.get("/tarballs/oak-1.0.0.tar")
+    world.between.fault = status
+    assert (await node("mirror", "add", "oak")).code == code
