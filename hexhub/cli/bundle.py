@@ -52,11 +52,8 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
     Cached files are revalidated first. The output lists those that could not be.
     """
     refreshed = _refresh(options, _cached_files(options))
-    rows = [
-        row
-        for row in _cached_files(options)
-        if refreshed.get(row["path"], {}).get("status") != "obsolete"
-    ]
+    obsolete = {path for path, result in refreshed.items() if result["status"] == "obsolete"}
+    rows = [row for row in _cached_files(options) if not _is_obsolete(row, obsolete)]
     stale = [
         {"path": row["path"], "checked_at": row["checked_at"], "why": result["why"]}
         for row in rows
@@ -89,6 +86,14 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
 def _cached_files(options: Options) -> list[dict[str, Any]]:
     rows = options.request("GET", "/mirror/kept")
     return sorted((row for row in rows if _kind(row) in ORDER), key=_export_order)
+
+
+def _is_obsolete(row: Mapping[str, Any], obsolete: set[str]) -> bool:
+    """A tarball follows its registry entry, unless its row records a removal for older hubs."""
+    path = row["path"]
+    if _kind(row) == "tarballs" and not row.get("removed_at"):
+        path = "packages/" + path.removeprefix("tarballs/").partition("-")[0]
+    return path in obsolete
 
 
 def _refresh(options: Options, rows: list[dict[str, Any]]) -> dict[str, dict[str, str]]:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 async def refresh(mirror: Mirror, path: str) -> FileResult:
     """Revalidate a cached file. The status is `current`, `stale` or `obsolete`.
 
-    An obsolete file is no longer listed upstream, so an import could not verify it.
+    An obsolete file is not exported: its name is withheld, or the upstream no longer lists it.
     """
     folder, _, file = path.partition("/")
     is_list = builds.is_list(file) or installs.is_list(file)
@@ -32,7 +32,9 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
         unlisted = isinstance(error, NotFound)
         if mirror.copies.get(path) is None or (is_build and unlisted):
             return FileResult(path, "obsolete", "the upstream removed or replaced it")
-        return FileResult(path, "stale", "its name is withheld" if unlisted else str(error))
+        if unlisted:
+            return FileResult(path, "obsolete", "its name is withheld")
+        return FileResult(path, "stale", str(error))
     if copy.state != "stale":
         return FileResult(path, "current")
     offline = mirror.upstream.settings.offline

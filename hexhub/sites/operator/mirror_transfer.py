@@ -87,7 +87,10 @@ async def import_file(call: Call) -> StreamResponse:
     mismatch is expected.
     """
     mirror, path = require_mirror(call), str(call.query.get("path"))
-    at = _time(call.query.get("at"))
+    at, resource = _time(call.query.get("at")), resource_path.parse(path)
+    if resource is not None and resource.name and mirror.names.withheld_among([resource.name]):
+        why = "its name is hosted or reserved on this hub"
+        return json_response(asdict(FileResult(path, "skipped", why)))
     try:
         size_max = (await mirror.cache_policy(path)).size_max
         async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:

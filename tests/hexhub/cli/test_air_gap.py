@@ -471,3 +471,19 @@ async def test_add_needs_no_lists_unless_they_are_denied(world, status, code):
     await node.hub.nobody.get("/tarballs/oak-1.0.0.tar")
     world.between.fault = status
     assert (await node("mirror", "add", "oak")).code == code
+
+
+async def test_withheld_names_are_neither_exported_nor_imported(world):
+    for name in ("acme_auth", "oak", "elm"):
+        await world.publish(name)
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "acme_auth", "oak", "elm")
+    await outside("package", "reserve", "acme_*")
+    assert (await (await inside.hub.user("mara")).publish(package("oak", "9.0.0"))).status == 201
+    found = statuses(await succeed(inside, "import", await world.export(outside)))
+    assert {path: status for path, status in found.items() if "/" in path} == {
+        "packages/elm": "fetched",
+        "packages/oak": "skipped",
+        "tarballs/elm-1.0.0.tar": "fetched",
+        "tarballs/oak-1.0.0.tar": "skipped",
+    }
