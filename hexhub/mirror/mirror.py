@@ -334,7 +334,8 @@ class Mirror:
             await self.names.backfill()
 
     async def _enforce_quota(self) -> None:
-        if self.quota:
+        # An offline mirror could not fetch an evicted file again.
+        if self.quota and not self.upstream.settings.offline:
             self.evict(await self.files_to_evict(self.quota))
 
     async def close(self) -> None:

@@ -487,3 +487,15 @@ async def test_withheld_names_are_neither_exported_nor_imported(world):
         "tarballs/elm-1.0.0.tar": "fetched",
         "tarballs/oak-1.0.0.tar": "skipped",
     }
+
+
+async def test_quota_evicts_nothing_that_cannot_be_fetched_again(world):
+    await world.publish("oak")
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak")
+    await succeed(inside, "import", await world.export(outside))
+    for node, remaining in ((outside, []), (inside, ["1.0.0"])):
+        mirror = node.hub.hub.mirror
+        mirror.quota = 1
+        await mirror._enforce_quota()
+        assert list(mirror.copies.tarballs("oak")) == remaining
