@@ -43,14 +43,10 @@ class ActiveRules:
         return known
 
     def with_advisories(
-        self, repository: str, package: wire.RegistryPackage | None
-    ) -> wire.RegistryPackage | None:
-        """Add locally stored advisories to an upstream package if a rule needs them."""
-        if (
-            package is None
-            or repository != PUBLIC
-            or not self.for_repository(PUBLIC).asks_for_advisories
-        ):
+        self, repository: str, rules: RuleSet, package: wire.RegistryPackage
+    ) -> wire.RegistryPackage:
+        """Add the stored advisories to an upstream package if `rules` need them. Thread-safe."""
+        if repository != PUBLIC or not rules.asks_for_advisories:
             return package
         with self._store.view() as view:
             return advisories.with_local_advisories(view, package)
@@ -62,8 +58,9 @@ class ActiveRules:
 
         `package` is the registry entry, or None if it is not available.
         """
-        facts = self.with_advisories(repository, package)
-        verdict = self.for_repository(repository).evaluate(name, version, facts, self.now())
+        rules = self.for_repository(repository)
+        facts = package and self.with_advisories(repository, rules, package)
+        verdict = rules.evaluate(name, version, facts, self.now())
         if verdict.refused:
             assert verdict.rule is not None
             self.refused[verdict.rule.kind] += 1

@@ -91,7 +91,7 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
         rules, now = mirror.rules, mirror.now()
         if rules.asks_for_licenses:
             package = await mirror.licenses.require(package)
-        facts = mirror.active_rules.with_advisories(mirror.upstream.name, package) or package
+        facts = mirror.active_rules.with_advisories(mirror.upstream.name, rules, package)
         return [
             each
             for each in mirror.releases.without_removed(package)

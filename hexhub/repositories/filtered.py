@@ -5,10 +5,11 @@ Hosted public packages are never filtered: the rules of `hexpm` apply only to up
 
 from __future__ import annotations
 
-from collections import Counter
 from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
+
+from cachetools import LRUCache
 
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.single_flight import SingleFlight
@@ -40,14 +41,15 @@ class FilteredRepositories:
         self._memo = SignedMemo[tuple[str, str]](MEMO_MAX)
         self._building = SingleFlight[Signed]()
         self._blocked = BlockedMemo()
-        self._package_changes: Counter[tuple[str, str]] = Counter()
+        self._revisions: LRUCache[tuple[str, str], object] = LRUCache(MEMO_MAX)
+        """A unique token for each evaluated package, which a change discards."""
         store.subscribe(self._changed)
 
     def _changed(self, change: Change) -> None:
         # A change without keys also increments `rules.changes`.
         for record, key in change.keys or ():
             if record in (Package, Release) and key[0] != PUBLIC:
-                self._package_changes[key[0], key[1]] += 1
+                self._revisions.pop((key[0], key[1]), None)
 
     async def get(self, repository: str, path: str) -> SignedResource:
         """A registry file without blocked releases. Raises NotFound, RefusedByRule."""
@@ -80,7 +82,7 @@ class FilteredRepositories:
                 return await self._own.run_in_thread(evaluate)
             return evaluate()
 
-        source = (self._package_changes[repository, name], self.rules.changes)
+        source = (self._revisions.setdefault((repository, name), object()), self.rules.changes)
         return await self._blocked.get((repository, name), source, self.rules.now(), build)
 
     def is_blocked(self, repository: str, name: str, version: str) -> bool:

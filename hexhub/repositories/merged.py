@@ -12,9 +12,8 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from hexhub.derived.single_flight import SingleFlight
-from hexhub.domain.catalog import advisories
 from hexhub.domain.rules import license_rules, upstream_names
-from hexhub.domain.rules.release_rules import ALLOWED, RuleSet, Verdict
+from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.mirror import offline
@@ -85,10 +84,12 @@ class MergedRepository:
         now: datetime,
     ) -> Signed:
         rules = self._mirror.rules
-        left = await self._run(
-            package,
-            lambda: signing.remove_blocked(package, rules, now, self._facts(package, rules)),
-        )
+
+        def remove_blocked() -> signing.Filtered:
+            facts = self._mirror.active_rules.with_advisories(PUBLIC, rules, package)
+            return signing.remove_blocked(package, rules, now, facts)
+
+        left = await self._run(package, remove_blocked)
         releases = [
             one for one in left.package.releases if offered is None or one.version in offered
         ]
@@ -100,13 +101,6 @@ class MergedRepository:
             payload = await self._run(filtered, partial(wire.encode_package, filtered))
         signed = Signed(source, left.until, signing.sign(payload, self._key.private))
         return self._memo.put(copy.row.path, signed)
-
-    def _facts(self, package: wire.RegistryPackage, rules: RuleSet) -> wire.RegistryPackage:
-        """Add the local advisories if a rule needs them. Safe on any thread, unlike ActiveRules."""
-        if not rules.asks_for_advisories:
-            return package
-        with self._mirror.copies.store.view() as view:
-            return advisories.with_local_advisories(view, package)
 
     async def _run(self, package: wire.RegistryPackage, work: Callable[[], T]) -> T:
         """Run work that grows with a package's releases, off the event loop if there are many."""
@@ -162,7 +156,8 @@ class MergedRepository:
         rules, now = mirror.rules, mirror.now()
 
         def evaluate() -> dict[str, Verdict]:
-            found = blocked_releases.evaluate(package, rules, now, self._facts(package, rules))
+            facts = mirror.active_rules.with_advisories(PUBLIC, rules, package)
+            found = blocked_releases.evaluate(package, rules, now, facts)
             for version, verdict in found.items():
                 if unchecked and verdict.rule and verdict.rule.kind == license_rules.KIND:
                     found[version] = blocked_releases.LICENSE_UNAVAILABLE
@@ -190,7 +185,8 @@ class MergedRepository:
             if mirror.rules.needs_licenses(name, version):
                 package = await mirror.licenses.attach_cached(package)
             alone = tuple(each for each in package.releases if each.version == version)
-            package = mirror.active_rules.with_advisories(PUBLIC, replace(package, releases=alone))
+            package = replace(package, releases=alone)
+            package = mirror.active_rules.with_advisories(PUBLIC, mirror.rules, package)
         return mirror.rules.evaluate(name, version, package, mirror.now())
 
     async def list(self, path: str) -> MergedFile:
