@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 
+import structlog
+
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
 from hexhub import __version__
@@ -77,7 +79,7 @@ from hexhub.repositories.registry_key import RegistryKey
 from hexhub.sandbox.inspection import TarballInspector
 from hexhub.sandbox.rendering import Renderer
 from hexhub.sandbox.secret_scan import SecretScanner
-from hexhub.schema import schema
+from hexhub.schema import FormerUser, User, schema
 from hexhub.search import Catalogue, DocsSearch
 from hexhub.sites import api, git, hexdocs, mcp, operator, ops, repo, scim, web
 from hexhub.sites.shared import hub_config
@@ -423,6 +425,7 @@ async def _first_administrator(config: Config, hub: Hub) -> None:
     with hub.store.view() as view:
         if users.administrators(view):
             return
+        has_accounts = any(next(view.scan(table), None) for table in (User, FormerUser))
     hashed = await hub.auth.passwords.hash(config.admin_password.reveal())
     try:
         await hub.store.transact(
@@ -436,7 +439,14 @@ async def _first_administrator(config: Config, hub: Hub) -> None:
     except NotFound:
         return  # another member created one first
     except (Invalid, ClusterError) as error:
-        raise CannotStart(f"HEXHUB_ADMIN_*: {error}") from None
+        if not has_accounts:
+            raise CannotStart(f"HEXHUB_ADMIN_*: {error}") from None
+        # The directory can suspend the last administrator, and recovery needs a running node.
+        structlog.get_logger().warning(
+            "HEXHUB_ADMIN_USER was not created, and the hub has no active administrator; "
+            "run hexhub user resume NAME or hexhub user admin NAME",
+            reason=str(error),
+        )
 
 
 async def _last_flush(hub: Hub) -> None:
