@@ -310,15 +310,20 @@ async def verify_password(call: Call, name: str, password: str) -> User | None:
     """
     if not call.hub.password_sign_in:
         raise Forbidden(PASSWORDS_OFF)
-    attempts = call.hub.auth.attempts
-    if attempts.is_exhausted(SIGN_IN, call.ip, call.now):
-        raise TooManyRequests("Too many failed sign-ins. Please try again later.")
+    _require_attempts_left(call)
     user = _user(call.hub, name)
     stored = user.password_hash if user else None
-    if await call.hub.auth.passwords.matches(stored, password) and user is not None:
+    matches = await call.hub.auth.passwords.matches(stored, password)
+    _require_attempts_left(call)  # concurrent guesses all pass the first check
+    if matches and user is not None:
         return user
-    attempts.record_failure(SIGN_IN, call.ip, call.now)
+    call.hub.auth.attempts.record_failure(SIGN_IN, call.ip, call.now)
     return None
+
+
+def _require_attempts_left(call: Call) -> None:
+    if call.hub.auth.attempts.is_exhausted(SIGN_IN, call.ip, call.now):
+        raise TooManyRequests("Too many failed sign-ins. Please try again later.")
 
 
 def _credentials(encoded: str) -> tuple[str, str]:

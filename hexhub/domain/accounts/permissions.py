@@ -289,8 +289,9 @@ def may_fetch_public(actor: Actor) -> bool:
         return False
     if actor.credential is None or actor.is_job:
         return True
-    token, key = actor.token, actor.key
-    given = [*map(scopes.permission, token.scopes)] if token else key.permissions if key else ()
+    # Any key can be exchanged for a token without scopes, so the key decides for its tokens.
+    token, key = actor.token, actor.key or actor.exchanged_key
+    given = key.permissions if key else [*map(scopes.permission, token.scopes)] if token else ()
     limited = ((ASSISTANT, None), (scopes.ADMIN, "read"))
     return not given or any((each.domain, each.resource) not in limited for each in given)
 

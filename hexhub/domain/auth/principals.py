@@ -58,7 +58,7 @@ def _of_token_source(view: View, token: Token, now: datetime) -> Actor | None:
     else:
         session = view.get(Session, token.session) if token.session else None
         source = _active_owner(view, token.owner) if session and session.expires_at > now else None
-    return replace(source, key=None, token=token) if source else None
+    return replace(source, key=None, token=token, exchanged_key=source.key) if source else None
 
 
 def _active_owner(view: View, owner: str, key: Key | None = None) -> Actor | None:

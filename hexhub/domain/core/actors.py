@@ -43,6 +43,8 @@ class Actor:
     job: tuple[JobGrant, ...] = ()
     creators: tuple[str, ...] = ()
     """The creators (`user:NAME` or `operator`) of the key or publishers behind the credential."""
+    exchanged_key: Key | None = None
+    """The key for which `token` was issued. It only restricts the token, and grants nothing."""
 
     @property
     def is_job(self) -> bool:

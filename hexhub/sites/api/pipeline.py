@@ -92,6 +92,8 @@ async def _authorize(call: Call) -> None:
     if allow.verified:
         permissions.require_verified(call.actor)
     if allow.project and _is_for_project(call):
+        if allow.permission == "write":
+            otp.check_write(call)
         return
     if allow.permission == "read" and not _is_job_read(call):
         permissions.require_read(call.actor)

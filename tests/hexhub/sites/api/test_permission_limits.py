@@ -1,5 +1,6 @@
 """Limited roles and permissions stay within what docs/permissions.md allows them."""
 
+import asyncio
 import json
 
 import pytest
@@ -9,6 +10,7 @@ from hexhub.domain.auth import job_keys
 from hexhub.domain.sso import group_roles
 from hexhub.schema import Publisher
 from tests.hexhub import hubs
+from tests.hexhub.grants import bearer, exchange, second_factor
 from tests.hexhub.packages import docs, package
 from tests.hexhub.sites.api.test_trusted_publishing import operate
 
@@ -32,8 +34,27 @@ async def test_mcp_and_admin_read_exclude_the_files_of_a_closed_hub(tmp_path, an
         await mara.post("/api/packages/core/releases/1.0.0/docs", data=docs())
         for permission, reads in {"api:read": True, "mcp": False, "admin:read": False}.items():
             key = await hub.key("mara", permission)
+            token = bearer(hub, "mara", await exchange(hub, key, "repositories"))
             for path in FILES:
                 assert ((await key.get(path)).status == 200) == reads, (permission, path)
+                assert ((await token.get(path)).status == 200) == reads, (permission, path)
+
+
+async def test_mandatory_two_factor_covers_personal_project_keys(hub):
+    await hub.organization("acme", await hub.user("mara"))
+    key = await hub.key("mara", "project:acme/shop")
+    hub.hub.access_settings.require_two_factor = True
+    path = "/api/orgs/acme/projects/shop/lock"
+    assert (await key.put(path, data=b"%{}")).status == 403
+    await second_factor(hub, "mara")
+    assert (await key.put(path, data=b"%{}")).status == 200
+
+
+async def test_concurrent_password_guesses_share_the_limit(hub):
+    await hub.user("mara", password="a good password")
+    guesses = [hub.basic("mara", f"guess {n}").get("/api/users/me") for n in range(20)]
+    statuses = [response.status for response in await asyncio.gather(*guesses)]
+    assert sorted(statuses) == [401] * 10 + [429] * 10
 
 
 async def test_a_hub_key_cannot_appoint_administrators_and_ends_with_a_demotion(hub):
