@@ -64,7 +64,7 @@ def remove(options: Options, organization: str, username: str, as_json: bool) ->
     """
     path = f"/orgs/{quote_segment(organization)}/members/{quote_segment(username)}"
     value = options.request("DELETE", path)
-    text = f"Removed {username} from {organization}"
+    text = for_terminal(value.get("not_removed") or f"Removed {username} from {organization}")
     commands = [grant["command"] for grant in value.get("remaining_grants", ())] or [
         f"hexhub key revoke {quote_argument(name)} --org {organization}"
         for name in value.get("keys_left", ())  # all that a node of an earlier release reports

@@ -143,7 +143,13 @@ def user_admin(options: Options, name: str, remove: bool, as_json: bool) -> None
     value = options.request(
         "POST", f"/users/{quote_segment(name)}/admin", body={"admin": not remove}
     )
-    show(value, as_json, f"{name} is {'no longer ' if remove else ''}an administrator")
+    text = f"{name} is {'no longer ' if remove else ''}an administrator"
+    if remove and value["user"]["admin"]:
+        text = (
+            f"Removed the manual role, but {name} is still an administrator through an SSO group. "
+            "Remove the user from that group at the identity provider."
+        )
+    show(value, as_json, text)
 
 
 @user.command("two-factor-off")

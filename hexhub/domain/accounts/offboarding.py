@@ -25,6 +25,8 @@ class Report:
     approvals: tuple[str, ...] = ()
     remaining: tuple[Grant, ...] = ()
     password_links: tuple[str, ...] = ()
+    not_removed: str | None = None
+    """Why a request to remove a member did not end a membership. Callers must show this."""
 
     @property
     def key_names(self) -> list[str]:

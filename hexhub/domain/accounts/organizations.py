@@ -13,6 +13,7 @@ from hexhub.domain.core import audit, audit_params, mail_queue, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, InvalidAsText, NotFound
 from hexhub.schema import (
+    ExpectedMember,
     FormerMember,
     FormerUser,
     GroupRole,
@@ -211,8 +212,8 @@ def remove_member(
     """Remove and offboard a member. The report lists their grants that still work.
 
     The member loses ownership of the private packages. Their keys and tokens lose access
-    permanently, even if they rejoin. A group-based role remains. Removing a non-member does
-    nothing.
+    permanently, even if they rejoin. A group-based role remains, and removing a non-member does
+    nothing: `not_removed` then explains the outcome.
 
     Raises Invalid for a purely group-based membership, the last member and the last administrator.
     """
@@ -220,11 +221,14 @@ def remove_member(
     try:
         user = users.find_public(tx, who)
     except NotFound:
-        return offboarding.Report()
+        return _report_non_member(tx, name, who)
     member = tx.get(Membership, name, user.username)
     if member is not None and tx.get(GroupRole, name, user.username) is not None:
         _remove_manual_role(tx, origin, organization, user, member, now)
-        return offboarding.Report()
+        return offboarding.Report(
+            not_removed=f"Removed the manual role, but {user.username} is still a member of {name} "
+            "through an SSO group. Remove the user from that group at the identity provider."
+        )
     if (former := tx.get(FormerMember, name, user.username)) is not None:
         tx.delete(former)
         revoke_access(tx, origin, user.username, name, now)
@@ -232,13 +236,26 @@ def remove_member(
     if _has_one_member(tx, name, user.username):
         raise InvalidAsText("cannot remove last member")
     if member is None:
-        return offboarding.Report()
+        return _report_non_member(tx, name, who)
     if is_only_administrator(tx, member):
         raise InvalidAsText("cannot remove last admin member")
     memberships.set_manual_role(tx, name, user.username, None)
     revoke_access(tx, origin, user.username, name, now)
     audit_membership(tx, origin, "organization.member.remove", organization, user, None, now)
     return offboarding.offboard(tx, origin, user.username, now, name)
+
+
+def _report_non_member(view: View, name: str, who: str) -> offboarding.Report:
+    if view.get(ExpectedMember, name, who.lower()) is not None:
+        reason = (
+            f"{who} is a pending member of {name}. "
+            "Remove the entry from hub.yaml, and apply it with --prune."
+        )
+    elif "@" in who:
+        reason = f"no member of {name} has the public email address {who}. Use the username."
+    else:
+        reason = f"{who} is not a member of {name}."
+    return offboarding.Report(not_removed=f"No member was removed: {reason}")
 
 
 def _has_one_member(view: View, name: str, near: str) -> bool:

@@ -128,7 +128,9 @@ async def remove(call: Call) -> StreamResponse:
         return organizations.remove_member(tx, origin, name, who, call.now)
 
     report = await call.hub.store.revoke(change, call.origin)
-    if report.remaining:
+    if report.not_removed:
+        call.message = responses.quoted_message(report.not_removed[:HINT_LENGTH_MAX])
+    elif report.remaining:
         names = ", ".join(f"{grant.kind} {grant.name}" for grant in report.remaining)
         hint = f"Created by {who} and still active: {names[:HINT_LENGTH_MAX]}"
         call.message = responses.quoted_message(hint)

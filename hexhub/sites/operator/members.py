@@ -96,6 +96,7 @@ async def remove(call: Call) -> StreamResponse:
     return json_response(
         {
             "username": call.path["who"],
+            "not_removed": report.not_removed,
             "keys_left": report.key_names,
             "canceled_invitations": report.invitations,
             "canceled_approvals": report.approvals,

@@ -154,7 +154,7 @@ routes:
   GET /orgs/{organization}/expected: [{name: str, role: str}]
   POST /orgs/{organization}/members: *member
   POST /orgs/{organization}/members/{who}: *member
-  DELETE /orgs/{organization}/members/{who}: {username: str, keys_left: [str],
+  DELETE /orgs/{organization}/members/{who}: {username: str, not_removed: str|null, keys_left: [str],
     canceled_invitations: [str], canceled_approvals: [str], remaining_grants: [*grant]}
   POST /mirror/fetch: [*file_result]
   POST /mirror/lists: [*file_result]

@@ -8,7 +8,7 @@ import shlex
 import msgspec
 import pytest
 
-from hexhub.domain.accounts import organizations, suspension, users
+from hexhub.domain.accounts import organizations, pending_members, suspension, users
 from hexhub.domain.auth import keys
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import audit
@@ -201,3 +201,45 @@ async def test_pruning_and_losing_a_group_offboard(node, tmp_path, source):
     assert sent.status == 201
     await set_member(False)
     assert [row.address for row in rows(node, Invitation)] == [INVITED["email"]]
+
+
+async def test_a_removal_that_leaves_access_is_not_confirmed(node):
+    hub = node.hub
+    await operate(node, group_roles.put, "staff", "acme", "read")
+    await operate(node, group_roles.put, "staff", "", "admin")
+    await hub.hub.store.transact(
+        group_roles.apply, "vera", ["staff"], group_roles.OIDC, hub.hub.now()
+    )
+    browser = Browser(hub)
+    await browser.sign_in("mara", PASSWORD)
+    page = await browser.get("/admin/users")
+    form = {"csrf": page.form("/admin/users/new").fields["csrf"], "who": "vera", "role": ""}
+
+    await operate(node, users.set_admin, "vera", True)
+    assert "still an administrator" in (await node("user", "admin", "vera", "--remove")).out
+    await operate(node, users.set_admin, "vera", True)
+    assert "still an administrator" in (await browser.post("/admin/users/vera/demote", form)).text
+    assert "from a group" in (await browser.post("/admin/users/vera/demote", form)).text
+
+    assert "still a member" in (await node("org", "member", "remove", "acme", "vera")).out
+    for path in ("/orgs/acme/members/vera", "/admin/organizations/acme/members"):
+        await operate(node, organizations.add_member, "acme", "vera", "write")
+        assert "still a member" in (await browser.post(path, form)).text
+    await operate(node, organizations.add_member, "acme", "vera", "write")
+    response = await node.mara.delete(f"{ORG}/members/vera")
+    assert (response.status, "still a member" in response.headers["x-hex-message"]) == (204, True)
+
+
+async def test_removing_a_non_member_reports_that_nothing_changed(node):
+    await node.hub.user("olaf")
+    await operate(node, pending_members.add_pending, "acme", "nina", "read")
+    for who, reason in {
+        "verra": "is not a member",
+        "olaf": "is not a member",
+        "hidden@example.org": "Use the username",
+        "nina": "is a pending member",
+    }.items():
+        output = await node("org", "member", "remove", "acme", who)
+        assert output.code == 0
+        assert output.out.startswith("No member was removed")
+        assert reason in output.out

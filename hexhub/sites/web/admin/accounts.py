@@ -19,6 +19,10 @@ from hexhub.sites.web.common.form_pipelines import form_text
 routes = Routes(pipeline.administration)
 
 NOT_YOURSELF = "You cannot disable, suspend or demote your own account. Ask another administrator."
+STILL_ADMINISTRATOR = (
+    "Removed the manual role, but {} is still an administrator through an SSO group. "
+    "Remove the user from that group at the identity provider."
+)
 
 
 @routes.get("/users", allow=pipeline.READ_ACCESS)
@@ -107,7 +111,12 @@ async def change_user(call: Call) -> StreamResponse:
         case "enable":
             await call.hub.store.transact(users.enable, call.origin, name, call.now)
         case "promote" | "demote":
-            await revoke(users.set_admin, call.origin, name, act == "promote", call.now)
+            try:
+                user = await revoke(users.set_admin, call.origin, name, act == "promote", call.now)
+            except Invalid as error:
+                return _render_users(call, status=422, wrong=form_errors.format_error(error.errors))
+            if act == "demote" and user.admin:
+                return _render_users(call, wrong=STILL_ADMINISTRATOR.format(user.username))
         case "verify-email":
             try:
                 await call.hub.store.transact(
@@ -195,7 +204,9 @@ async def put_member(call: Call) -> StreamResponse:
         there = who in organizations.members(view, name)
     try:
         if not role:
-            await store.revoke(organizations.remove_member, origin, name, who, now)
+            report = await store.revoke(organizations.remove_member, origin, name, who, now)
+            if report.not_removed:
+                return _render_organizations(call, wrong=report.not_removed)
         elif there:
             await store.revoke(organizations.set_role, origin, name, who, role, now)
         else:

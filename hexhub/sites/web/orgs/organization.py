@@ -271,6 +271,8 @@ async def change_member(call: Call) -> StreamResponse:
             report = await revoke(
                 organizations.remove_member, call.origin, found.name, who, call.now
             )
+            if report.not_removed:
+                return await _page(call, tab="members", wrong=report.not_removed)
             left = report.key_names
     except Invalid as error:
         wrong = form_errors.format_error(error.errors)
