@@ -10,6 +10,7 @@ import structlog
 
 from cluster import ClusterError, Conflict, TooLarge
 from hexhub.derived import table_scans
+from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.lifecycle import retention, retention_runs
 from hexhub.schema import ExpiredRelease, Package, Retention
 from hexhub.task_runner import Batch, Task
@@ -47,7 +48,9 @@ async def purge(store: Store, now: datetime) -> int:
     return total
 
 
-async def apply(operations: Operations, row: Retention, now: datetime) -> Gone:
+async def apply(
+    operations: Operations, row: Retention, now: datetime, origin: Origin = OPERATOR
+) -> Gone:
     """Expire the releases that the policy deletes, and notify the owners.
 
     A failing package does not hold up the others; its error is raised at the end.
@@ -60,7 +63,7 @@ async def apply(operations: Operations, row: Retention, now: datetime) -> Gone:
         complete = failure is None and packages is parts[-1]
         run = retention_runs.RetentionRun(policy=row, packages=packages, complete=complete)
         try:
-            await operations.run(retention_runs.start, run, now)
+            await operations.run(retention_runs.start, origin, run, now)
         except (Conflict, TooLarge) as error:
             failure = error
     if failure is not None:

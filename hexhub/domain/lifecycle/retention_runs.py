@@ -9,7 +9,7 @@ from typing import TypeAlias
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.core.audit import Origin
 from hexhub.domain.lifecycle import retention
 from hexhub.domain.operations import batches, locks
 from hexhub.schema import Retention
@@ -98,6 +98,6 @@ def split(previewed: Mapping[str, Sequence[str]]) -> list[Previewed]:
     return [tuple((name, tuple(versions)) for name, versions in part.items()) for part in parts]
 
 
-def start(tx: Transaction, run: RetentionRun, now: datetime) -> batches.Started:
-    """Start a run. Its audit records name the operator, whoever requested it."""
-    return batches.start(tx, OPERATOR, run, now)
+def start(tx: Transaction, origin: Origin, run: RetentionRun, now: datetime) -> batches.Started:
+    """Start a run. Its audit records name the operator, and only its job names `origin`."""
+    return batches.start(tx, origin, run, now)

@@ -27,6 +27,7 @@ from hexhub.schema import Job, OperationLock, PendingOperation
 PROGRESS_INTERVAL = timedelta(seconds=0.5)
 """Starting any job reads all jobs, and would keep conflicting with more frequent updates."""
 STOPPED = "Stopped before completion."
+LOST_ACCESS = "Stopped before completion, because the user who started it lost access."
 TOO_LARGE_FOR_OLD_MEMBERS = (
     "This change is too large until every cluster member runs HexHub 0.4.0 or later. "
     "Finish the upgrade, then try again."
@@ -158,12 +159,20 @@ def run_batch(
     if row is None:
         return None
     operation, row = _decode(row), _touch(row, now)
-    job = tx.get(Job, id)
-    if job and job.stop and row.outcome != "stopped" and (ending := operation.abort()):
-        return _save(tx, replace(row, outcome="stopped", error=STOPPED), operation, ending, node)
-    batch = Batch(tx, Origin.from_author(row.author, now), row.updated_at, cache)
+    origin = Origin.from_author(row.author, now)
+    ending = None if row.outcome == "stopped" else operation.abort()
+    if ending and (reason := _reason_to_stop(tx, id, origin)):
+        return _save(tx, replace(row, outcome="stopped", error=reason), operation, ending, node)
+    batch = Batch(tx, origin, row.updated_at, cache)
     following = operation.advance(tx, batch)
     return _save(tx, replace(row, done=row.done + batch.done), operation, following, node)
+
+
+def _reason_to_stop(view: View, id: str, origin: Origin) -> str | None:
+    if jobs.lost_access(view, origin.by, admin=origin.operator):
+        return LOST_ACCESS
+    job = view.get(Job, id)
+    return STOPPED if job and job.stop else None
 
 
 def record_failure(

@@ -78,7 +78,7 @@ def _is_needed(job: Job, now: datetime) -> bool:
 def save_progress(tx: Transaction, job: Job) -> bool:
     """Store a job's progress, and stop it if its user lost access. Returns whether it must stop."""
     stored = tx.get(Job, job.id)
-    if stored is not None and job.state == "running" and job.stoppable and _lost_access(tx, job):
+    if stored and job.state == "running" and job.stoppable and lost_access(tx, job.by, admin=True):
         _request_stop(tx, audit.OPERATOR, stored, job.seen_at)
         stored = tx.get(Job, job.id)
     stop = stored is not None and stored.stop
@@ -93,13 +93,13 @@ def save_progress(tx: Transaction, job: Job) -> bool:
     return stop
 
 
-def _lost_access(view: View, job: Job) -> bool:
-    """Whether the administrator who started a job has since been suspended, demoted or deleted."""
-    kind, _, username = job.by.partition(":")
+def lost_access(view: View, by: str, *, admin: bool) -> bool:
+    """Whether the user who started a job was suspended or deleted, or with `admin`, demoted."""
+    kind, _, username = by.partition(":")
     if kind != "user":
         return False
     user = view.get(User, username)
-    return user is None or user.disabled or not user.admin
+    return user is None or user.disabled or (admin and not user.admin)
 
 
 def stop(tx: Transaction, origin: Origin, id: str, now: datetime) -> None:

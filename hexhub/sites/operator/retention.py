@@ -105,7 +105,8 @@ async def run(call: Call) -> StreamResponse:
     store, where = call.hub.store, _place(call)
     with store.view() as view:
         row = retention.find(view, *where)
-    expired = await retention_task.apply(call.hub.jobs.operations, row, call.now)
+    operations = call.hub.jobs.operations
+    expired = await retention_task.apply(operations, row, call.now, operator_origin(call))
     return json_response({"gone": expired})
 
 

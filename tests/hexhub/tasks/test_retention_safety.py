@@ -10,13 +10,23 @@ from cluster import Conflict
 from hexhub.config import load
 from hexhub.domain.catalog import resolver
 from hexhub.domain.core import budget, mail_queue
-from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.lifecycle import retention, retention_runs
 from hexhub.domain.operations import batches
 from hexhub.domain.rules import release_rules
 from hexhub.formats.version import Version, latest
 from hexhub.node import background_tasks
-from hexhub.schema import ExpiredRelease, Package, Release, Requirement, Retirement, StagedRelease
+from hexhub.schema import (
+    ExpiredRelease,
+    Job,
+    Package,
+    Release,
+    Requirement,
+    Retirement,
+    StagedRelease,
+    User,
+)
 from hexhub.tasks import retention as retention_task
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import package
@@ -202,7 +212,7 @@ async def test_an_interrupted_run_resumes_and_sends_one_email(hub, acme, monkeyp
     policy, now = await rules(hub, keep=1, only="all"), hub.hub.now()
     (packages,) = retention_runs.split(await retention_task.preview(acme.store, policy, now))
     run = retention_runs.RetentionRun(policy=policy, packages=packages)
-    await acme.store.transact(retention_runs.start, run, now)
+    await acme.store.transact(retention_runs.start, OPERATOR, run, now)
     assert len(acme.versions("core")) == 3
     for _ in range(2):
         await hub.hub.jobs.operations.resume()
@@ -211,6 +221,30 @@ async def test_an_interrupted_run_resumes_and_sends_one_email(hub, acme, monkeyp
         assert retention.get_policy(view, "acme").ran_at is not None
         mails = [each for each in mail_queue.newest(view, 9) if each.template == "releases_expired"]
     assert [mail.values["count"] for mail in mails] == ["3"]
+
+
+@pytest.mark.parametrize(
+    ("change", "remaining"), [({}, 1), ({"disabled": True}, 3), ({"admin": False}, 3)]
+)
+async def test_a_resumed_run_stops_if_its_user_lost_access(
+    hub, acme, monkeypatch, change, remaining
+):
+    monkeypatch.setattr(budget, "BATCH_SIZE", 1)
+    await acme.add("core", ["1.0.0", "1.1.0", "1.2.0", "2.0.0"])
+    policy, now = await rules(hub, keep=1, only="all"), hub.hub.now()
+    with acme.store.view() as view:
+        user = replace(view.get(User, "mara"), admin=True)
+    (packages,) = retention_runs.split(await retention_task.preview(acme.store, policy, now))
+    run = retention_runs.RetentionRun(policy=policy, packages=packages)
+    origin = Origin(Actor(user=user), operator=True)
+    started = await acme.store.transact(retention_runs.start, origin, run, now)
+    await acme.write([replace(user, **change)])
+    for _ in range(2):
+        await hub.hub.jobs.operations.resume()
+    assert len(acme.versions("core")) == remaining
+    with acme.store.view() as view:
+        assert view.get(Job, started.job).state == ("stopped" if change else "done")
+        assert (retention.get_policy(view, "acme").ran_at is None) == bool(change)
 
 
 async def test_a_preview_that_is_too_large_for_one_operation_is_split(acme, monkeypatch):
