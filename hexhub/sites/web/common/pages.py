@@ -91,6 +91,7 @@ HINTS = {
 NOT_FOUND_WHILE_SIGNED_IN = "The page may have moved, or your account has no access to it."
 
 _CALL: ContextVar[Call | None] = ContextVar("call", default=None)
+_compiled_folders: set[str] = set()
 
 
 @cache
@@ -116,10 +117,16 @@ def templates() -> Environment:
     return made
 
 
-@cache
-def _compile_shared_templates() -> None:
-    """Compile the layout and the macros. With a page's own template, they take over 100 ms."""
-    for name in templates().list_templates(filter_func=lambda name: name.startswith("common/")):
+async def _compile_templates(handler: Handler) -> None:
+    """Compile the templates of a handler's package in a thread. One page's take over 100 ms."""
+    package = handler.__module__.removeprefix("hexhub.sites.web.").partition(".")[0]
+    for folder in {"common", package} - _compiled_folders:
+        await asyncio.to_thread(_compile_folder, folder)
+        _compiled_folders.add(folder)
+
+
+def _compile_folder(folder: str) -> None:
+    for name in templates().list_templates(filter_func=lambda name: name.startswith(f"{folder}/")):
         templates().get_template(name)
 
 
@@ -277,8 +284,7 @@ async def not_found(call: Call) -> StreamResponse:
 
 async def web(call: Call, handler: Handler) -> StreamResponse:
     """Authenticate the session, run a page handler and render errors as HTML."""
-    if not _compile_shared_templates.cache_info().currsize:
-        await asyncio.to_thread(_compile_shared_templates)
+    await _compile_templates(call.route.handler)
     response = await _handle(call, handler)
     if call.session is not None:
         # A sibling host's images and scripts are requested with the cookie too. Whether they load

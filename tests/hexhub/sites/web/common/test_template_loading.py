@@ -1,12 +1,17 @@
-"""The first page of a node does not compile the shared templates on the event loop."""
+"""The first page of a node does not compile templates on the event loop."""
 
 import threading
+
+import pytest
 
 from hexhub.sites.web.common import pages
 from tests.hexhub.browser import Browser
 
 
-async def test_the_layout_is_compiled_in_a_thread(hub, monkeypatch):
+@pytest.mark.parametrize(
+    ("path", "template"), [("/login", "sign_in/login.html"), ("/packages", "browse/packages.html")]
+)
+async def test_a_page_and_its_layout_are_compiled_in_a_thread(hub, monkeypatch, path, template):
     environment, threads = pages.templates(), {}
     compile_template = environment.compile
 
@@ -16,6 +21,7 @@ async def test_the_layout_is_compiled_in_a_thread(hub, monkeypatch):
 
     monkeypatch.setattr(environment, "compile", record)
     environment.cache.clear()
-    pages._compile_shared_templates.cache_clear()
-    assert (await Browser(hub).get("/login")).status == 200
-    assert threads["common/layout.html"] is not threads["sign_in/login.html"]
+    monkeypatch.setattr(pages, "_compiled_folders", set())
+    assert (await Browser(hub).get(path)).status == 200
+    assert {"common/layout.html", template} <= threads.keys()
+    assert threading.current_thread() not in threads.values()
