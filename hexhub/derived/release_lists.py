@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from cachetools import LRUCache
 
 from cluster import Change
+from hexhub.derived import table_scans
 from hexhub.domain.catalog import packages, registry
 from hexhub.domain.core import provenance
 from hexhub.formats.version import SortKey, sort_key
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 
 CACHED_FROM = 30
 """Reading fewer releases is too cheap to cache."""
+THREAD_FROM = 500
+"""Reading this many releases takes about 10 ms."""
 RELEASES_MAX = 20_000
 """Cached releases of all packages, about 2 KB each. A single package may exceed it."""
 
@@ -91,7 +94,28 @@ class ReleaseLists:
         self._entries: LRUCache[tuple[str, str], _Entry] = LRUCache(
             RELEASES_MAX, lambda entry: min(len(entry.releases.all), RELEASES_MAX // 2)
         )
+        self._store = store
         store.subscribe(self._changed)
+
+    async def load(self, repository: str, name: str) -> None:
+        """Read a large package in a thread, so that the next `get` does not block the event loop."""
+        key = repository, name
+        if (entry := self._entries.get(key)) is not None and len(entry.changed) < THREAD_FROM:
+            return
+        with self._store.view() as view:
+            if view.get(Package, *key) is None or view.count(Release, *key) < THREAD_FROM:
+                return
+        changes: list[Change] = []
+        unsubscribe = self._store.subscribe(changes.append)
+        try:
+            entry = await table_scans.read_in_thread(self._store, _read, key)
+        finally:
+            unsubscribe()
+        # The list is empty if the package was moved or removed in the meantime.
+        if entry.releases.all and all(change.keys is not None for change in changes):
+            self._entries[key] = entry
+            for change in changes:
+                self._changed(change)
 
     def get(self, view: View, repository: str, name: str) -> ReleaseList:
         """Return a package's releases, including every change that this node has acknowledged."""
@@ -106,10 +130,9 @@ class ReleaseLists:
             del self._entries[key]  # its size changes
             entry = _Entry(_reread(view, key, entry), entry.changed_at)
         else:
-            found = ReleaseList(registry.sorted_releases(view, *key)[::-1])
-            if len(found.all) < CACHED_FROM:
-                return found
-            entry = _Entry(found, view.revision(Release, *key)[1])
+            entry = _read(view, key)
+            if len(entry.releases.all) < CACHED_FROM:
+                return entry.releases
         self._entries[key] = entry
         return entry.releases
 
@@ -127,6 +150,12 @@ class ReleaseLists:
             if record is Release and (entry := self._entries.get((key[0], key[1]))):
                 entry.changed.add(key[2])
                 entry.changed_at = max(entry.changed_at, change.index)
+
+
+def _read(view: View, key: tuple[str, str]) -> _Entry:
+    found = ReleaseList(registry.sorted_releases(view, *key)[::-1])
+    is_cached = len(found.all) >= CACHED_FROM
+    return _Entry(found, view.revision(Release, *key)[1] if is_cached else 0)
 
 
 def _reread(view: View, key: tuple[str, str], entry: _Entry) -> ReleaseList:

@@ -219,6 +219,7 @@ class DocsSearch:
 
     async def _update(self, name: Name, indexed_checksum: str | None) -> None:
         """Reindex a package if its newest archive is not the indexed one."""
+        await self._releases.load(*name)
         found = self._newest(*name)
         if found is None:
             if indexed_checksum is not None:

@@ -81,6 +81,9 @@ async def find(call: Call, repository: str, name: str) -> VisiblePackage:
     """Find a hosted or upstream package that the caller may see. Raises NotFound."""
     try:
         with call.hub.store.view() as view:
+            package(view, call, repository, name)  # only its readers may cause the load
+        await call.hub.releases.load(repository, name)
+        with call.hub.store.view() as view:
             found = package(view, call, repository, name)
             return VisiblePackage(found, call.hub.releases.get(view, repository, name))
     except NotFound:

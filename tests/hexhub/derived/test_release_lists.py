@@ -1,12 +1,13 @@
 """A cached release list always equals the table."""
 
 import random
+from unittest.mock import Mock
 
 import msgspec
 import pytest
 
 from cluster import Change
-from hexhub.derived import release_lists
+from hexhub.derived import release_lists, table_scans
 from hexhub.domain.catalog import packages
 from hexhub.schema import PUBLIC, Package, Release, Requirement
 from tests.hexhub.packages import package
@@ -52,7 +53,7 @@ async def test_a_list_follows_every_change(hub, template):
 
 async def test_a_list_that_lags_reports_its_own_revision(hub, template):
     store, listeners = hub.hub.store, []
-    lists = release_lists.ReleaseLists(type("Delayed", (), {"subscribe": listeners.append}))
+    lists = release_lists.ReleaseLists(Mock(subscribe=listeners.append))
     with store.view() as view:
         lists.get(view, PUBLIC, "core")
         before = view.revision(Release, PUBLIC, "core")
@@ -63,3 +64,23 @@ async def test_a_list_that_lags_reports_its_own_revision(hub, template):
         listeners[0](Change(view.applied, None))
         assert lists.get(view, PUBLIC, "core").all == [changed]
         assert lists.revision(view, PUBLIC, "core") == view.revision(Release, PUBLIC, "core")
+
+
+async def test_a_list_loaded_in_a_thread_includes_a_concurrent_change(hub, template, monkeypatch):
+    monkeypatch.setattr(release_lists, "THREAD_FROM", 1)
+    store, read_in_thread = hub.hub.store, table_scans.read_in_thread
+    lists, newer = (
+        release_lists.ReleaseLists(store),
+        msgspec.structs.replace(template, version="2.0.0"),
+    )
+
+    async def read_then_publish(*arguments):
+        entry = await read_in_thread(*arguments)
+        await store.transact(lambda tx: tx.put(newer))
+        return entry
+
+    monkeypatch.setattr(release_lists, "table_scans", Mock(read_in_thread=read_then_publish))
+    await lists.load(PUBLIC, "core")
+    with monkeypatch.context() as patch, store.view() as view:
+        patch.delattr(release_lists, "_read")
+        assert lists.get(view, PUBLIC, "core").all == [newer, template]
