@@ -37,6 +37,7 @@ SIZES = {"small": aged.SMALL, "large": aged.LARGE}
 STALL_MAX_S = 0.1
 REUSE_S = 1200
 """How long a generated hub is reused. Its tokens expire after 30 minutes."""
+PROGRAM = ("bench.undisturbed", "serve")
 SETTINGS = {
     "NODE_NAME": "bench",
     "SECRET_KEY_BASE": "0123456789abcdef" * 4,
@@ -118,7 +119,7 @@ def measure_copy(template: Path, size: aged.Size, rows: Sequence[Row]) -> dict[s
     facts, results = json.loads((template / "facts.json").read_text()), {}
     with tempfile.TemporaryDirectory(prefix="hexhub-growth-") as name:
         data = shutil.copytree(template / "data", Path(name) / "data")
-        with failing_receiver(facts["webhook_url"]), nodes.node(data, **SETTINGS) as node:
+        with failing_receiver(facts["webhook_url"]), nodes.node(data, PROGRAM, **SETTINGS) as node:
             node.wait_for("/health/ready")
             client = Client(node, size, facts["audit_records"])
             meter = Meter(node, f"/packages/{aged.PUBLIC_PACKAGE}")

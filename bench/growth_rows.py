@@ -16,6 +16,7 @@ from urllib.parse import urlencode
 from bench.nodes import BenchNode
 from hexhub.domain.core.audit import PER_PAGE
 from hexhub.local import control_socket
+from hexhub.tasks import download_totals
 from tests.support import aged_hub as aged
 from tests.support.aged_hub import EMPTY_ORG, LARGE_ORG, OLD_PACKAGE, POPULAR_PACKAGE
 
@@ -202,6 +203,8 @@ AUDIT = "20,000 / 200,000 audit records"
 OTHER = "Other"
 RECHECK_S = 2.5
 """Longer than the delay of project checks and of audit chaining."""
+TOTALS_S = download_totals.DEBOUNCE_S + 0.5
+"""Longer than the delay before the totals of moved downloads are rebuilt."""
 
 BACKLOG = Row(
     OTHER,
@@ -308,7 +311,7 @@ COPIES: tuple[tuple[Row, ...], ...] = (
             ),
             background_s=RECHECK_S,
         ),
-        Row(DOWNLOADS, "Move", LINEAR, move(POPULAR_PACKAGE), background_s=RECHECK_S),
+        Row(DOWNLOADS, "Move", LINEAR, move(POPULAR_PACKAGE), background_s=TOTALS_S),
         Row(RELEASES, "Move", LINEAR, move(OLD_PACKAGE), background_s=RECHECK_S),
     ),
     (Row(RELEASES, "Remove", LINEAR, remove(OLD_PACKAGE), background_s=RECHECK_S),),
