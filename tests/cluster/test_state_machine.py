@@ -183,3 +183,40 @@ def test_no_data_makes_apply_raise_and_equal_entries_make_equal_rows(
     one, two = Rows(), Rows()
     assert state_machine.apply(5, 2, data, one) == state_machine.apply(5, 2, data, two)
     assert one.data == two.data
+
+
+def test_a_migration_conflicts_with_a_write_to_the_rows_that_it_read() -> None:
+    rows, id_ = Rows(), b"m" * 16
+    written = Commit((), (), (Write(b"t\0k\0", b"new"),))
+    migrate = Migrate(id_, 1, 2, b"", (Range(b"t\0", b"t\x01", rows=0, newest=0),))
+    done = state_machine.apply(1, 1, entry(Stage(id_, 0, ()), written, migrate), rows)
+    assert outcomes(done)[-1] is Outcome.CONFLICT
+
+
+def test_a_new_migration_discards_the_parts_of_an_abandoned_one() -> None:
+    rows = Rows()
+    state_machine.apply(1, 1, entry(Stage(b"o" * 16, 1, ()), Stage(b"m" * 16, 0, ())), rows)
+    assert len(list(rows.scan(Space.STAGED, b"", b"\xff"))) == 1
+
+
+@pytest.mark.parametrize(
+    ("id_size", "command"),
+    [
+        (15, Commit((), (), ())),
+        (16, Stage(b"short", 0, ())),
+        (16, Stage(b"m" * 16, 1 << 32, ())),
+        (16, Migrate(b"m" * 16, 1 << 32, 1, b"")),
+        (16, Migrate(b"m" * 16, 0, 0, b"")),
+    ],
+)
+def test_a_malformed_proposal_is_refused(id_size, command) -> None:
+    data = log_entries.join([log_entries.encode(Proposal(bytes(id_size), command))])
+    assert outcomes(state_machine.apply(1, 1, data, Rows())) == [Outcome.REFUSED]
+
+
+def test_the_entry_version_never_decreases(monkeypatch) -> None:
+    monkeypatch.setattr(log_entries, "VERSION", 3)
+    rows = Rows()
+    for index, (version, expected) in enumerate(((1, 1), (3, 3), (2, 3)), 1):
+        state_machine.apply(index, 1, log_entries.join([], version), rows)
+        assert state_machine.entry_version_of(rows) == expected

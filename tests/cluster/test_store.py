@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Callable
+from contextlib import nullcontext
 
 import pytest
 
 from cluster import (
     Conflict,
     DiskFull,
+    KeyInvalid,
     Node,
     NoLeader,
     OutcomeUnknown,
@@ -155,6 +157,85 @@ async def test_a_full_disk_after_an_unanswered_attempt_is_not_called_certain(
     monkeypatch.setattr(node.store, "_room", lambda: next(rooms, False))
     with pytest.raises(OutcomeUnknown):
         await node.store.transact(put, Note(shelf="a", title="t"))
+
+
+@pytest.mark.usefixtures("hurry")
+async def test_a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown(node: Node) -> None:
+    link = Link(node)
+    link.cut_off = True
+    link.pass_on = lambda entry, answer: answer(None, len(link.sent) > 1)
+    with pytest.raises(OutcomeUnknown):
+        await node.store.transact(put, Note(shelf="a", title="t"))
+    assert len(link.sent) > 1
+
+
+@pytest.mark.parametrize("cut_off", [False, True])
+async def test_a_refused_write_is_retried_unless_the_member_is_partitioned(node, cut_off) -> None:
+    link = Link(node)
+    link.cut_off = cut_off
+    link.pass_on = lambda entry, answer: (
+        answer(None, True) if len(link.sent) == 1 else link.real.propose(entry, answer)
+    )
+    with pytest.raises(NoLeader) if cut_off else nullcontext():
+        await node.store.transact(put, Note(shelf="a", title="t"))
+
+
+async def test_a_write_that_the_state_machine_refuses_is_not_retried(node: Node) -> None:
+    link = Link(node)
+    link.pass_on = lambda entry, answer: answer(
+        Applied(9, ((log_entries.decode(entry)[0].id, Outcome.REFUSED),), ()), True
+    )
+    with pytest.raises(KeyInvalid):
+        await node.store.transact(put, Note(shelf="a", title="t"))
+
+
+async def test_a_write_returns_only_when_the_other_voters_have_applied_it(
+    node, monkeypatch
+) -> None:
+    monkeypatch.setattr(store_module, "VISIBILITY_SECONDS", 60)
+    store, set_peer_index = node.store, node.store.set_peer_index
+    monkeypatch.setattr(store, "set_peer_index", lambda index: None)
+    set_peer_index(store.applied)
+    applied = asyncio.Event()
+    store.subscribe(lambda change: applied.set())
+    write = asyncio.create_task(store.transact(increment, "c"))
+    await applied.wait()
+    assert not (await asyncio.wait([write], timeout=0.1))[0]
+    set_peer_index(store.applied)
+    assert await write == 1
+
+
+@pytest.mark.parametrize(
+    ("ready", "sole_voter", "cut_off"),
+    [(False, True, False), (True, False, False), (True, False, True)],
+)
+@pytest.mark.usefixtures("hurry")
+async def test_a_barrier_fails_without_a_confirmed_read(node, ready, sole_voter, cut_off) -> None:
+    link = Link(node)
+    link.ready, link.sole_voter, link.cut_off = ready, sole_voter, cut_off
+    if not sole_voter and not cut_off:
+        link.read = lambda answer: answer(None)
+    with pytest.raises(NoLeader):
+        await node.store.barrier()
+    link.sole_voter, link.cut_off, link.read = False, False, link.real.read
+    await node.store.barrier()
+
+
+@pytest.mark.parametrize("method", ["transact", "transact_in_thread", "revoke"])
+async def test_a_revocation_waits_for_the_other_members(node: Node, method: str) -> None:
+    store, waits = node.store, []
+    store.revocation_rules = {Counter: lambda old, new: new.value < old.value}
+    store.on_revoked = waits.append
+    for work, is_revocation in (
+        (lambda tx: tx.put(Counter(name="c", value=1)), False),
+        (lambda tx: tx.put(Counter(name="c", value=2)), False),
+        (lambda tx: tx.put(Counter(name="c", value=1)), True),
+        (lambda tx: tx.delete(Counter(name="c")), True),
+        (lambda tx: tx.mark_revocation(), True),
+    ):
+        waits.clear()
+        await getattr(store, method)(work)
+        assert len(waits) == (is_revocation or method == "revoke")
 
 
 async def test_work_that_always_loses_ends_in_a_conflict(node: Node) -> None:

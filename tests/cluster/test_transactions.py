@@ -398,7 +398,7 @@ async def test_work_runs_again_with_what_its_effect_found_out(node: Node) -> Non
 @pytest.mark.parametrize("changed", ["1", "unread"])
 async def test_widened_reads_are_small_and_still_conflict(node: Node, changed: str) -> None:
     await node.store.transact(put, Note(shelf="a", title="1"))
-    sizes = []
+    sizes, proposed = [], []
 
     def work(tx: Transaction) -> None:
         for number in range(1000):
@@ -410,9 +410,49 @@ async def test_widened_reads_are_small_and_still_conflict(node: Node, changed: s
     async def change() -> None:
         await node.store.transact(put, Note(shelf="a", title=changed, text="new"))
 
+    node.store.on_proposal = lambda name, size: proposed.append(size)
     await node.store.transact_after(change, work)
-    assert len(sizes) == 2
-    assert max(sizes) < 500
+    assert (len(sizes), len(proposed)) == (2, 3)
+    assert max(sizes + proposed) < 500
+
+
+async def test_widening_keeps_an_open_scan_and_replaces_the_ended_ones(node: Node) -> None:
+    await node.store.transact(put, Counter(name="c"))
+
+    def work(tx: Transaction) -> None:
+        counters = tx.scan(Counter)
+        next(counters)
+        for number in range(100):
+            list(tx.scan(Note, str(number)))
+        tx.widen_reads()
+        tx.put(Book(name="b"))
+        assert [(each.start[:5], each.rows) for each in tx.commit().ranges] == [
+            (b"count", 1),
+            (b"notes", 0),
+        ]
+
+    await node.store.transact(work)
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+async def test_a_scan_sorts_its_own_writes_among_the_stored_rows(node: Node, reverse) -> None:
+    await node.store.transact(put, Counter(name="b"))
+
+    def work(tx: Transaction) -> list[str]:
+        tx.put(Counter(name="a"))
+        tx.put(Counter(name="c"))
+        return [each.name for each in tx.scan(Counter, reverse=reverse)]
+
+    assert await node.store.transact(work) == sorted("abc", reverse=reverse)
+
+
+async def test_reading_an_index_revision_counts_toward_the_size(node: Node) -> None:
+    def work(tx: Transaction) -> None:
+        before = tx.size
+        tx.index_revision(Note, "author", "ann")
+        assert tx.size > before
+
+    await node.store.transact(work)
 
 
 async def test_a_repeated_count_follows_the_writes(node: Node) -> None:
