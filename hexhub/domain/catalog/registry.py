@@ -14,9 +14,12 @@ Relevant = list[tuple[Advisory, set[int]]]
 
 
 def package(
-    view: View, repository: str, name: str, only: str | None = None
+    view: View, repository: str, name: str, only: str | None = None, *, dependencies: bool = True
 ) -> wire.RegistryPackage | None:
-    """Build `packages/NAME`, or return None if it has no release. `only` selects one version."""
+    """Build `packages/NAME`, or return None if it has no release. `only` selects one version.
+
+    Dependencies are most of the work, and rules do not need them.
+    """
     if only is None:
         releases = sorted_releases(view, repository, name)
     else:
@@ -29,7 +32,9 @@ def package(
         repository=repository,
         releases=tuple(
             _release(
-                release, tuple(i for i, (_, affected) in enumerate(relevant) if at in affected)
+                release,
+                tuple(i for i, (_, affected) in enumerate(relevant) if at in affected),
+                release.requirements if dependencies else (),
             )
             for at, release in enumerate(releases)
         ),
@@ -38,10 +43,11 @@ def package(
 
 
 def package_with_licenses(
-    view: View, repository: str, name: str, only: str | None = None
+    view: View, repository: str, name: str, only: str | None = None, *, dependencies: bool = True
 ) -> wire.RegistryPackage | None:
     """Build a package's registry resource with its licenses, for rule evaluation."""
-    found, row = package(view, repository, name, only), view.get(Package, repository, name)
+    found = package(view, repository, name, only, dependencies=dependencies)
+    row = view.get(Package, repository, name)
     return found and replace(found, licenses=row.meta.licenses if row else None)
 
 
@@ -76,7 +82,9 @@ def versions_entry(name: str, releases: list[Release], relevant: Relevant) -> wi
     )
 
 
-def _release(release: Release, advisory_indexes: tuple[int, ...]) -> wire.RegistryRelease:
+def _release(
+    release: Release, advisory_indexes: tuple[int, ...], requirements: tuple[Requirement, ...]
+) -> wire.RegistryRelease:
     retirement = release.retirement
     return wire.RegistryRelease(
         version=release.version,
@@ -85,7 +93,7 @@ def _release(release: Release, advisory_indexes: tuple[int, ...]) -> wire.Regist
         dependencies=tuple(
             _dependency(requirement, release.repository)
             for requirement in sorted(
-                release.requirements,
+                requirements,
                 key=lambda r: (r.repository, r.package, r.requirement, r.optional, r.app),
             )
         ),

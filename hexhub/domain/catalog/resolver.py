@@ -119,7 +119,7 @@ def satisfies(requirement: str, version: str) -> bool:
 
 def for_package(view: View, repository: str, name: str, now: datetime) -> Resolver:
     """Build the resolver of a package published on this hub. An unknown package has no versions."""
-    package = registry.package_with_licenses(view, repository, name)
+    package = registry.package_with_licenses(view, repository, name, dependencies=False)
     if package is None:
         return Resolver(())
     # The public repository's rules apply to upstream releases only.
