@@ -156,7 +156,8 @@ async def _page(
             part = [each | {"use": view.get(KeyUse, each["key"].lookup)} for each in part]
         known = policies.all_of(view, found.name)
         manages = chosen == "members" and head["role"] == "admin"
-        own = view.get(Membership, found.name, call.actor.name or "") if manages else None
+        is_listed = manages and any(who == call.actor.name for who, _ in part)
+        own = view.get(Membership, found.name, call.actor.name or "") if is_listed else None
         only_admin = own is not None and organizations.is_only_administrator(view, own)
         expected = pending_members.all_of(view, found.name) if manages else []
         invited = invitations.pending(view, found.name, call.now) if manages else []

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import Any
 
-from hexhub.derived import table_scans
-from hexhub.domain.accounts import organizations
-from hexhub.domain.auth import keys
+from hexhub.domain.accounts import effective_credentials, organizations
 from hexhub.http.call import Call
 from hexhub.schema import Membership, Organization, Policy, Quota, StagedRelease
+
+KEYS_COUNTED_MAX = 99
+"""Counting a key reads its row, and every organization page has this header."""
 
 
 async def template_context(call: Call, found: Organization) -> dict[str, Any]:
@@ -18,12 +20,9 @@ async def template_context(call: Call, found: Organization) -> dict[str, Any]:
         role = organizations.role_of(view, found.name, call.actor.name or "")
     await hub.search.packages.refresh(call.now.date())
     packages, _, _ = hub.search.packages.totals([found.name])
-    held = (
-        await table_scans.read_in_thread(hub.store, keys.live, f"org:{found.name}", call.now)
-        if role == "admin"
-        else []
-    )
     with hub.store.view() as view:
+        active = effective_credentials.active_keys(view, f"org:{found.name}", call.now)
+        keys = len(list(islice(active, KEYS_COUNTED_MAX + 1))) if role == "admin" else 0
         return {
             "organization": found,
             "role": role,
@@ -32,7 +31,7 @@ async def template_context(call: Call, found: Organization) -> dict[str, Any]:
             "counts": {
                 "packages": packages,
                 "members": view.count(Membership, found.name),
-                "keys": len(held),
+                "keys": keys if keys <= KEYS_COUNTED_MAX else f"{KEYS_COUNTED_MAX}+",
                 "policies": view.count(Policy, found.name),
             },
         }

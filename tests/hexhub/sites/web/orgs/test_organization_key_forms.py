@@ -53,3 +53,10 @@ async def test_the_keys_of_somebody_who_is_removed_are_shown(
     gone = await browser.send("/orgs/acme?show=members", "/orgs/acme/members/tomas", role="")
     assert gone.location == TAB
     assert "no longer a member" in (await browser.open(TAB)).text
+
+
+async def test_the_tab_stops_counting_at_a_limit(browser, monkeypatch):
+    monkeypatch.setattr("hexhub.sites.web.orgs.organization_header.KEYS_COUNTED_MAX", 1)
+    for name, count in (("ci", "1"), ("deploy", "1+")):
+        await browser.send(TAB, "/orgs/acme/keys", key=name, may="write")
+        assert f'API keys <span class="count">{count}</span>' in (await browser.open(TAB)).text
