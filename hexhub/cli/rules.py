@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 import click
 
+from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.errors import Malformed
@@ -270,7 +272,7 @@ def rules_test(
     extra += [{"kind": "licence", "value": f"deny {each}"} for each in licences]
     extra = [each | {"repository": repository} for each in extra]
     value, other = [], []
-    for each in read_lock(lock).releases:
+    for each in _identify_releases(options, lock):
         body = {"repository": each.organization, "name": each.name}
         try:
             value.append(
@@ -290,12 +292,33 @@ def rules_test(
         raise Failed(f"{refused} of {len(value)} releases would be refused", 5)
 
 
+def _identify_releases(options: Options, path: str) -> Sequence[lockfile.LockedRelease]:
+    """Only the hub knows the repository of a rebar.lock entry, or the release of a Git commit."""
+    data, lock = _load_lock(path)
+    if not lock.releases and not lock.external:
+        return ()
+    try:
+        rows = options.upload("/rules/lock", {"file": Path(path).name}, data)
+    except Failed as error:
+        if not is_unknown_route(error):
+            raise
+        if lock.kind != "mix.lock":
+            click.echo(f"hexhub: to test private packages too, {UPGRADE_ADVICE}", err=True)
+        return lock.releases
+    return [lockfile.LockedRelease(row["name"], row["version"], row["repository"]) for row in rows]
+
+
 def read_lock(path: str) -> lockfile.Lock:
     """Read a lock file. Raises Failed."""
+    return _load_lock(path)[1]
+
+
+def _load_lock(path: str) -> tuple[bytes, lockfile.Lock]:
     file = Path(path)
     try:
         with file.open("rb") as opened:
-            return lockfile.read(file.name, opened.read(2 * lockfile.SIZE_MAX + 1))
+            data = opened.read(2 * lockfile.SIZE_MAX + 1)
+        return data, lockfile.read(file.name, data)
     except (Malformed, OSError) as error:
         raise Failed(f"{file}: {error}", 2) from None
 

@@ -48,6 +48,8 @@ async def change_rules(site: Site) -> None:
     id = (await site.operator("POST", "/rules", rule))["id"]
     release = {"name": aged.OLD_PACKAGE, "version": site.newest, "repository": LARGE_ORG}
     assert (await site.operator("POST", "/rules/judge", release, writes=False))["refused"]
+    lock = f'[{{<<"a">>,{{pkg,<<"{aged.OLD_PACKAGE}">>,<<"{site.newest}">>}},0}}].'.encode()
+    assert await site.operator("POST", "/rules/lock", lock, writes=False)
     await site.operator("POST", "/rules/remove", {"id": id, "repository": LARGE_ORG})
     await site.form("/admin/rules/new", rule)
     await site.form("/admin/rules/remove", {"id": id, "repository": LARGE_ORG})

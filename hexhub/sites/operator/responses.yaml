@@ -231,6 +231,7 @@ routes:
   GET /rules: [*rule]
   POST /rules: *rule
   POST /rules/remove: {id: str, repository: str}
+  POST /rules/lock: [{repository: str, name: str, version: str}]
   POST /rules/judge: {repository: str, name: str, version: str, refused: bool, rule: str|null,
     why: str, until: time|null, removed: bool}
   GET /backups: {location: str, node: str, interval_seconds: int, backups: [{name: str,

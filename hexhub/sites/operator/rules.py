@@ -10,7 +10,7 @@ from hexhub.domain.rules import release_rules
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Rule
+from hexhub.schema import PUBLIC, Organization, Rule
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import (
     READ,
@@ -20,7 +20,7 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import rule_verdicts
+from hexhub.sites.shared import projects_locks, rule_verdicts
 
 routes = Routes(operator_pipeline)
 
@@ -86,6 +86,22 @@ async def remove(call: Call) -> StreamResponse:
     id, where = str(call.body.get("id")), _repository(call.body)
     await call.hub.store.transact(release_rules.remove, operator_origin(call), id, call.now, where)
     return json_response({"id": id, "repository": where})
+
+
+@routes.post("/rules/lock", allow=READ)
+@Spec(query={"file": str | None}, upload=True)
+async def identify_releases(call: Call) -> StreamResponse:
+    """List the releases of a lock file with their repositories, as the gate identifies them."""
+    data, file = await projects_locks.receive(call), str(call.query.get("file", ""))
+    with call.hub.store.view() as view:
+        organizations = [row.name for row in view.scan(Organization)]
+    lock = await projects_locks.identify(call.hub, data, file, organizations, lambda _: True)
+    return json_response(
+        [
+            {"repository": each.repository, "name": each.name, "version": each.version}
+            for each in lock.releases
+        ]
+    )
 
 
 @routes.post("/rules/judge", allow=READ)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
@@ -100,6 +100,23 @@ async def check(
     third_party: frozenset[str] | None = None,
 ) -> Report:
     """Check a lock file without storing it. Raises BadRequest, TooLarge, Unavailable."""
+    may_see = visibility(call)
+    with call.hub.store.view() as view:
+        names = dict.fromkeys((organization or PUBLIC, *packages.repositories(view, call.actor)))
+    lock = await identify(call.hub, data, path, list(filter(may_see, names)), may_see)
+    checked = await call.hub.lock_check.check(lock.releases, may_see, organization, project)
+    checked = await _mark_inaccessible(call, lock.kind, checked, third_party)
+    return Report(lock.kind, checked, lock.external)
+
+
+async def identify(
+    hub: Hub, data: bytes, path: str, repositories: Sequence[str], may_see: Callable[[str], bool]
+) -> Lock:
+    """Parse a lock file, and name its releases as this hub does, including its Git dependencies.
+
+    An entry of a rebar.lock may belong to one of `repositories`; earlier ones win.
+    Raises BadRequest, TooLarge, Unavailable.
+    """
     if len(data) > SIZE_MAX:
         raise TooLarge(TOO_LARGE)
     if not data.strip():
@@ -107,19 +124,16 @@ async def check(
     try:
         # The name only improves the error for TOML; a file without entries must not pass by name.
         lock = await _parse(PurePath(path).name if path.endswith(".toml") else "", data)
-        from_git, external = await projects_git.split(call.hub, lock)
+        from_git, external = await projects_git.split(hub, lock)
         if from_git:
             await asyncio.to_thread(projects.validate, Lock(lock.kind, tuple(from_git)))
     except Malformed as error:
         raise BadRequest(str(error)) from None
-    releases = await _with_repositories(call, lock, organization)
-    may_see = visibility(call)
+    releases = await _with_repositories(hub, lock, repositories)
     for each in from_git:
-        releases.append(await projects_git.verify(call.hub, each, may_see))
+        releases.append(await projects_git.verify(hub, each, may_see))
         await asyncio.sleep(0)
-    checked = await call.hub.lock_check.check(releases, may_see, organization, project)
-    checked = await _mark_inaccessible(call, lock.kind, checked, third_party)
-    return Report(lock.kind, checked, external)
+    return Lock(lock.kind, tuple(releases), external)
 
 
 async def _mark_inaccessible(
@@ -157,16 +171,15 @@ async def _mark_inaccessible(
 
 
 async def _with_repositories(
-    call: Call, lock: Lock, organization: str | None
+    hub: Hub, lock: Lock, repositories: Sequence[str]
 ) -> list[LockedRelease]:
     """The releases, with their repositories as this hub names them."""
-    with call.hub.store.view() as view:
+    with hub.store.view() as view:
         alias = WHOLE_HUB if view.get(Organization, WHOLE_HUB) is None else None
-        names = dict.fromkeys((organization or PUBLIC, *packages.repositories(view, call.actor)))
     if lock.kind == "rebar.lock":
-        visible = [name for name in filter(visibility(call), names) if name != PUBLIC]
+        visible = [name for name in repositories if name != PUBLIC]
         return await time_slices.read(
-            call.hub.store,
+            hub.store,
             lock.releases,
             lambda view, each: lock_repositories.infer(view, each, visible),
         )

@@ -131,6 +131,21 @@ async def test_a_lock_file_is_judged_release_by_release_by_repository(
     assert (await node("rules", "list")).out == "no rules\n"
 
 
+async def test_rules_test_recognizes_private_packages_of_rebar3_and_gleam(
+    place: Place, tmp_path: Path
+) -> None:
+    node = place.node
+    await node("rules", "deny", "core", "--repository", "acme")
+    remote = f'repo = "{node.hub.hub.url}/git/acme/core", commit = "{"a" * 40}"'
+    for name, text in {
+        "rebar.lock": '[{<<"core">>,{pkg,<<"core">>,<<"1.0.0">>},0}].',
+        "manifest.toml": f'packages = [{{ name = "core", version = "1.0.0", source = "git", {remote} }}]',
+    }.items():
+        (tmp_path / name).write_text(text)
+        tried = await node("rules", "test", "--lock", str(tmp_path / name))
+        assert (tried.code, "refused by 'deny core'" in tried.out) == (RULE, True), tried
+
+
 async def test_what_rules_hold_back_is_not_fetched_ahead_and_the_exit_code_tells(
     place: Place, tmp_path: Path
 ) -> None:

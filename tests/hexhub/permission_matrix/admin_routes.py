@@ -51,6 +51,7 @@ READ = (
     "GET /retention/{repository}",
     "GET /rules",
     "POST /rules/judge",
+    "POST /rules/lock",
     "GET /secret/status",
     "GET /secrets",
     "GET /setup/file",
