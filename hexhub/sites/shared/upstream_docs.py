@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hexhub.errors import NotFound
+from hexhub.errors import NotFound, Unreachable
 from hexhub.formats.version import Version
 from hexhub.http.call import Call
 from hexhub.mirror import upstream_rows
@@ -29,7 +29,13 @@ async def find(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
     )
     wanted = [place.version] if place.version is not None else versions[:TRIED_MAX]
     for version in wanted:
-        checksum = await _archive(mirror, place.name, version)
+        try:
+            checksum = await _archive(mirror, place.name, version)
+        except Unreachable:
+            cached = None if place.version else _newest_cached(mirror, place.name, versions)
+            if cached is None:
+                raise
+            version, checksum = cached, await _archive(mirror, place.name, cached)
         if checksum is not None:
             # Only the release that is read needs its own archive.
             rows = [
@@ -41,6 +47,12 @@ async def find(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
                 rows.sort(key=lambda row: Version.parse(row.version), reverse=True)
                 return found, rows
     raise NotFound
+
+
+def _newest_cached(mirror: Mirror, name: str, versions: list[str]) -> str | None:
+    with mirror.copies.store.view() as view:
+        paths = {row.path for row in mirror.copies.scan(view, prefix=f"docs/{name}-")}
+    return next((each for each in versions if f"docs/{name}-{each}.tar.gz" in paths), None)
 
 
 async def _archive(mirror: Mirror, name: str, version: str) -> bytes | None:

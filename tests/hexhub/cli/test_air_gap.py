@@ -399,6 +399,17 @@ async def test_offline_add_accepts_a_lock_file_without_the_optional_entries(worl
     assert (found["tarballs/top-1.0.0.tar"], found["packages/extra"]) == ("had", "skipped")
 
 
+async def test_offline_documentation_defaults_to_the_newest_cached_version(world):
+    for version in ("1.0.0", "1.1.0"):
+        await world.publish("oak", version)
+        await world.author.post(f"/api/packages/oak/releases/{version}/docs", data=docs())
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak@1.0.0", "--with-docs")
+    await succeed(inside, "import", await world.export(outside))
+    assert (await inside.hub.nobody.get("/docs/oak/")).status in (200, 302)
+    assert (await inside.hub.nobody.get("/docs/oak/1.1.0/")).status == 503
+
+
 async def test_export_is_not_a_use_of_the_documentation(world):
     await world.publish("oak")
     await world.author.post("/api/packages/oak/releases/1.0.0/docs", data=docs())
