@@ -8,11 +8,13 @@ row, which members that join later receive too.
 from __future__ import annotations
 
 from contextlib import suppress
+from datetime import datetime
 from pathlib import Path
 
-from cluster import ClusterError, Node
+from cluster import ClusterError, Node, Transaction
 from cluster.files import replace_file
 from hexhub.domain.core import settings
+from hexhub.domain.operations import copied_hubs
 
 NAME = "copied_tables"
 
@@ -22,13 +24,18 @@ def mark(cluster_directory: Path) -> None:
     replace_file(cluster_directory / NAME, b"")
 
 
-async def replicate(node: Node) -> None:
+async def replicate(node: Node, now: datetime) -> None:
     """Replace the copy marker file with a replicated setting. On failure, the file stays."""
     path = node.settings.directory / NAME
     if path.exists():
         with suppress(ClusterError):
-            await node.store.transact(settings.put_once, NAME, b"true")
+            await node.store.transact(_record, now)
             path.unlink()
+
+
+def _record(tx: Transaction, now: datetime) -> None:
+    settings.put_once(tx, NAME, b"true")
+    copied_hubs.record_copy(tx, now)
 
 
 def is_copy(node: Node) -> bool:

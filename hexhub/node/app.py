@@ -179,7 +179,7 @@ async def open_hub(
         passwords = Passwords()
         stack.callback(passwords.close)
         earlier_departure.record(node)
-        await copied_tables.replicate(node)
+        await copied_tables.replicate(node, now())
         files = await _open_files(stack, config, node)
         ownership = storage_ownership.enforce(config, node, files.storage, now)
         migration = await stack.enter_async_context(

@@ -63,6 +63,9 @@ async def check_due_users(store: Store, provider: Provider, root: bytes, now: da
         if confirmed := rechecks.last_confirmed(row):
             last_success = max(last_success or confirmed, confirmed)
         if rechecks.is_due(row, settings.recheck, now):
+            with store.view() as view:
+                if rechecks.awaits_takeover(view, row, now):
+                    continue
             # A token that cannot be decrypted says nothing about its user; `sso_status` lists it.
             if plain := encryption.decrypt(root, REFRESH_TOKEN, row.refresh_token or b""):
                 due.append((row, plain.decode()))

@@ -16,12 +16,15 @@ from hexhub.domain.accounts import sessions, suspension
 from hexhub.domain.core import encryption, mail_queue
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.suspension_state import PROVIDER
+from hexhub.domain.operations import copied_hubs
 from hexhub.schema import Identity, RecheckFailure
 
 RETRY_AFTER = timedelta(minutes=5)
 UNCONFIRMED_MAX = timedelta(days=1)
 ISOLATED_FAILURES_MIN = 3
 """An identity lapses after failing for this long, and this often, while others were confirmed."""
+TAKEOVER_WAIT = timedelta(days=1)
+"""Limited, because a deprovisioned user must lose access even if the operator omits the takeover."""
 
 
 def last_attempt(row: Identity) -> datetime:
@@ -38,6 +41,17 @@ def is_due(row: Identity, interval: timedelta, now: datetime) -> bool:
     """Return whether a user should be re-checked now."""
     wait = min(interval, RETRY_AFTER) if row.failure else interval
     return row.refresh_token is not None and last_attempt(row) <= now - wait
+
+
+def awaits_takeover(view: View, row: Identity, now: datetime) -> bool:
+    """Return whether the refresh token is from a backup, and the original hub may still need it.
+
+    Many providers accept a token only once, so using it would get the user suspended there.
+    """
+    copied_at = copied_hubs.copied_at(view)
+    return (
+        copied_at is not None and row.signed_in_at < copied_at and now < copied_at + TAKEOVER_WAIT
+    )
 
 
 def is_overdue(row: Identity, grace: timedelta, now: datetime) -> bool:

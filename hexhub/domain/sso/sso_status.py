@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from datetime import datetime
 
 from cluster import View
 from hexhub.domain.core import encryption
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
 from hexhub.domain.sso import group_roles, scim
+from hexhub.domain.sso.rechecks import awaits_takeover
 from hexhub.schema import Identity, ScimAccount, ScimUser, User, UserGroups
 
 
@@ -29,13 +31,13 @@ class Status:
     detached_accounts: list[Entry]
 
 
-def status(view: View, issuer: str, root: bytes, *, rechecks: bool) -> Status:
+def status(view: View, issuer: str, root: bytes, now: datetime, *, rechecks: bool) -> Status:
     """Report the users whom SSO re-checks or SCIM would fail to deprovision.
 
     This reads whole tables, so call it on a thread.
     """
     found = (
-        _unchecked(view, issuer, root) if rechecks else (),
+        _unchecked(view, issuer, root, now) if rechecks else (),
         _unmatched(view, issuer),
         (*_detached(view), *_overridden(view, issuer)),
     )
@@ -47,13 +49,13 @@ def _is_active(view: View, username: str) -> bool:
     return user is not None and not user.disabled
 
 
-def _unchecked(view: View, issuer: str, root: bytes) -> Iterator[Entry]:
+def _unchecked(view: View, issuer: str, root: bytes, now: datetime) -> Iterator[Entry]:
     for row in view.scan(Identity):
-        if (reason := _obstacle(row, issuer, root)) and _is_active(view, row.username):
+        if (reason := _obstacle(view, row, issuer, root, now)) and _is_active(view, row.username):
             yield Entry(row.username, reason)
 
 
-def _obstacle(row: Identity, issuer: str, root: bytes) -> str | None:
+def _obstacle(view: View, row: Identity, issuer: str, root: bytes, now: datetime) -> str | None:
     if row.issuer != issuer:
         return "linked to a previous provider"
     if row.suspended_at is not None:
@@ -64,6 +66,8 @@ def _obstacle(row: Identity, issuer: str, root: bytes) -> str | None:
         return "no refresh token is stored"
     if encryption.decrypt(root, REFRESH_TOKEN, row.refresh_token) is None:
         return "the refresh token is encrypted with another root secret"
+    if awaits_takeover(view, row, now):
+        return "this hub was restored or recovered: waiting up to a day for `hexhub takeover`"
     return row.failure.cause if row.failure else None
 
 

@@ -7,7 +7,7 @@ from aiohttp.web import StreamResponse
 from hexhub.backup.ownership import DESTINATION, describe_problem
 from hexhub.backup.schedule import IncompleteBackup, require_schedule
 from hexhub.domain.core import audit, cluster_version
-from hexhub.domain.operations import backups
+from hexhub.domain.operations import backups, copied_hubs
 from hexhub.errors import MemberTooOld, Unavailable
 from hexhub.http import parameters
 from hexhub.http.call import Call
@@ -101,7 +101,9 @@ async def claim_backups(call: Call) -> StreamResponse:
             names = ", ".join(sorted(each.cluster for each in displaced))
             details = {"about": schedule.location, "displaced": names}
             origin = operator_origin(call)
-            await hub.store.transact(audit.record, origin, "backup.claim", details, call.now)
+            await hub.store.transact(
+                copied_hubs.record_claim, origin, "backup.claim", details, call.now
+            )
             await schedule.claim(source, force=force)
     except OSError as error:
         raise Unavailable(f"cannot access {schedule.location}: {error.strerror}") from None

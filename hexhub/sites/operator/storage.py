@@ -11,7 +11,7 @@ from aiohttp.web import StreamResponse
 
 from cluster import ClusterError
 from hexhub.derived import table_scans
-from hexhub.domain.core import audit
+from hexhub.domain.operations import copied_hubs
 from hexhub.errors import BadRequest, HubError, StateConflict, Unavailable
 from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
@@ -126,7 +126,7 @@ async def claim(call: Call) -> StreamResponse:
         names = ", ".join(sorted(each.cluster for each in displaced))
         details = {"node": hub.node.settings.name, "displaced": names}
         await hub.store.transact(
-            audit.record, operator_origin(call), "storage.claim", details, call.now
+            copied_hubs.record_claim, operator_origin(call), "storage.claim", details, call.now
         )
         await ownership.claim(force=force)
     return json_response(_status(hub) | {"claimed": not dry_run, "displaced": displaced})

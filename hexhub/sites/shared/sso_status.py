@@ -22,5 +22,6 @@ async def load(hub: Hub) -> Status:
         sso_status.status,
         settings.issuer,
         hub.keys.root,
+        hub.now(),
         rechecks=bool(settings.recheck),
     )

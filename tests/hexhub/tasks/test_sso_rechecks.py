@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 from dataclasses import replace
@@ -20,6 +21,7 @@ from hexhub.sites.shared import sso_status
 from hexhub.tasks import sso_rechecks
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
+from tests.hexhub.cli.commands import operated, run
 from tests.support import provider as providers
 
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
@@ -100,6 +102,28 @@ async def test_the_provider_is_asked_every_hour_with_a_token_that_the_tables_hid
     await look(hub, HOUR)
     assert acme.asked.count("refresh") == 2
     assert only(hub, Identity).lapsed_at is None
+
+
+@pytest.mark.parametrize("takes_over", [True, False])
+async def test_a_restored_hub_postpones_the_use_of_its_originals_tokens(tmp_path, acme, takes_over):
+    secret, file = {"SECRET_KEY_BASE": "x" * 32}, str(tmp_path / "hub.tar.gz")
+    settings = providers.settings(acme) | secret
+    async with operated(tmp_path / "original", **settings) as node:
+        acme.now = node.hub.clock
+        await sign_in(node.hub, acme)
+        assert (await node("backup", "create", file, "--without-secrets")).code == 0
+    environ = secret | {"DATA_DIR": str(tmp_path / "copy/data")}
+    assert (await asyncio.to_thread(run, "backup", "restore", file, environ=environ)).code == 0
+    async with operated(tmp_path / "copy", **settings) as node:
+        acme.now = node.hub.clock
+        await look(node.hub, 2 * HOUR)
+        assert "refresh" not in acme.asked
+        assert "hexhub takeover" in (await unchecked(node.hub))["mara"]
+        if takes_over:
+            assert (await node("takeover", "--yes")).code == 0
+        await look(node.hub, timedelta() if takes_over else DAY)
+        assert acme.asked.count("refresh") == 1
+        assert not await unchecked(node.hub)
 
 
 async def test_who_left_loses_the_session_then_the_keys_until_they_return(hub, acme, mara):
