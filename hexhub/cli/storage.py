@@ -211,8 +211,8 @@ async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]
     try:
         await bucket.check()
         source, target = (local, bucket) if to == "s3" else (bucket, local)
-        # on the same disk as the objects, so that a copy can be renamed into place
-        with tempfile.TemporaryDirectory(dir=config.storage_path.parent) as folder:
+        # A copy can be renamed into place from here. The parent directory may not be writable.
+        with tempfile.TemporaryDirectory(dir=config.storage_path) as folder:
             spool = Spool(Path(folder) / "spool")
             report = await migrate(source, target, spool, progress, read_back=read_back)
     except HubError as error:

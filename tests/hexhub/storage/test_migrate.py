@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import os
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
@@ -14,6 +15,7 @@ from hexhub.storage.local import LocalStorage
 from hexhub.storage.migrate import Report, migrate
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
+from tests.hexhub.cli.commands import run
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.test_conformance import put, read
@@ -72,6 +74,18 @@ async def test_what_failed_is_named_and_brought_by_the_next_run(
         assert await read(bucket, sums[0]) == sound
         await bucket.close()
         await fresh.close()
+
+
+@pytest.mark.parametrize("to", ["s3", "local"])
+async def test_the_command_does_not_write_beside_the_storage(s3_server, tmp_path, to):
+    bucket, storage = await buckets.make_bucket(s3_server), tmp_path / "mnt/objects"
+    storage.mkdir(parents=True)
+    os.utime(storage.parent, (0, 0))  # permissions would not stop root
+    environ = {name.upper(): text for name, text in settings(s3_server, bucket.name).items()}
+    environ |= {"DATA_DIR": str(tmp_path / "data"), "STORAGE_PATH": str(storage)}
+    output = await asyncio.to_thread(run, "storage", "migrate", "--to", to, environ=environ)
+    assert output.code == 0, output
+    assert (storage.parent.stat().st_mtime, list(storage.iterdir())) == (0, [])
 
 
 @pytest.mark.release
