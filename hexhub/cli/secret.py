@@ -46,6 +46,14 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     config = options.local.own_config
     file = config.secret_file
     in_file = config.secret_key_base is None and os.path.isfile(file)  # false without access
+    if not new.isprintable():
+        problem = (
+            f"{to_file} must be one line without control characters, or no node can start with it "
+            "as SECRET_KEY_BASE. Generate a secret with `head -c 32 /dev/urandom | base64`"
+        )
+        if not in_file:
+            raise Failed(f"nothing was changed: {problem}", 2)
+        warn(problem)  # the generated file may hold any text
     if in_file and not os.access(file.parent, os.W_OK):
         raise Failed(f"nothing was changed, because {file} cannot be replaced: use sudo", 4)
     if not yes:

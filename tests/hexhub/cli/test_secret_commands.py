@@ -9,6 +9,7 @@ import pytest
 from cluster import Conflict
 from hexhub.backup import write
 from hexhub.domain.accounts import sessions
+from hexhub.domain.core import encryption
 from hexhub.domain.core.encryption import StaleRootSecret
 from hexhub.domain.operations import secret_rotation
 from hexhub.schema import Hook, Identity, TwoFactor
@@ -67,6 +68,17 @@ async def test_writes_with_a_stale_root_secret_are_refused(node, tmp_path):
     with node.hub.hub.store.view() as view:
         assert view.count(Hook) == view.count(TwoFactor) == 0
     assert (await rotate(node, tmp_path / "new"))["rewrapped"] == 0
+
+
+async def test_a_secret_that_the_setting_rejects_is_refused(node, tmp_path):
+    (tmp_path / "wrapped").write_text(f"{'a' * 64}\n{'b' * 24}\n")  # openssl rand -base64 64
+    command = ("secret", "rotate", "--to-file", str(tmp_path / "wrapped"), "--yes")
+    done = await node(*command, SECRET_KEY_BASE=node.hub.hub.keys.root.decode())
+    assert (done.code, "must be one line" in done.err) == (2, True)
+    with node.hub.hub.store.view() as view:
+        assert encryption.is_current(view, node.hub.hub.keys.root)
+    done = await node(*command)  # a node starts with any text in its generated file
+    assert (done.code, "must be one line" in done.err) == (0, True)
 
 
 async def test_values_of_an_earlier_generation_are_listed_and_repaired(node, tmp_path):
