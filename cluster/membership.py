@@ -97,6 +97,10 @@ class LocalNode(Protocol):
         """Whether the operator drained this node, so that it avoids leadership."""
 
     @property
+    def former_member(self) -> bool:
+        """Whether this node left its cluster or was removed, so that its data is empty or stale."""
+
+    @property
     def replica(self) -> bool:
         """Whether this node is a replica, or is going to join as one."""
 
@@ -369,6 +373,8 @@ class Membership:
         out = peer is not None and peer.member not in raft.members and raft.applied >= index > 0
         may_rejoin = peer is not None and _may_be_replica(raft, peer)
         leader = name_of(raft.leader or "")
+        if node.former_member:  # discovery must not mistake it for the cluster
+            known, leader = {}, ""
         return Stands(False, raft.applied, known, leader, out, node.drained, may_rejoin)
 
     def _promise(self, peer: Hello | None) -> Reply:
@@ -392,6 +398,10 @@ class Membership:
             return No("this node is not part of a cluster yet")
         if peer is None:
             return No("unexpected request")
+        if self._node.former_member:
+            return No(
+                f"{self._node.name} is no longer a member of its cluster: join a current member"
+            )
         if peer.schema < self._node.schema_number:
             return No(
                 f"the cluster is at schema {self._node.schema_number}, {peer.name} (version "

@@ -957,6 +957,10 @@ class _LocalNode:
         return self._node.drained
 
     @property
+    def former_member(self) -> bool:
+        return self._node.former_member
+
+    @property
     def replica(self) -> bool:
         node = self._node  # a resynchronizing voter must not form a cluster either
         return node.replica or (node._raft is None and node._resync is not None)

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster import NotJoined, markers
-from tests.cluster.members import get, until
+from tests.cluster.members import Seen, get, peers_of, until
 from tests.cluster.tables import Counter, increment
 
 
@@ -19,6 +19,27 @@ async def test_a_node_that_left_is_a_former_member_until_it_joins(members):
     await b.join(a.address)
     b = await members.reopen("b")
     assert not b.former_member
+
+
+@pytest.mark.parametrize("replica", [False, True])
+async def test_a_new_node_cannot_join_a_former_member(members, replica):
+    await (await members.join("b", await members.open("a"))).leave()
+    b, c = await members.reopen("b"), await members.open("c")
+    with pytest.raises(NotJoined, match="b is no longer a member of its cluster"):
+        await c.join(b.address, replica=replica)
+
+
+async def test_discovery_ignores_a_former_member(members):
+    a = await members.open("a")
+    await a.store.transact(increment, "c")
+    await (await members.join("b", a)).leave()
+    b = await members.reopen("b")
+    seen = Seen(b)
+    c = await members.open("c", clustering=True, discovery=seen, expect=3)
+    await until(lambda: bool(c.waits_for) or c.has_cluster)
+    assert c.waits_for == "3 fresh nodes, found c"
+    seen.found = peers_of(a, b)
+    await until(lambda: c.has_cluster and get(c, Counter, "c") is not None)
 
 
 async def test_a_removed_node_remembers_its_removal_until_it_starts_a_new_cluster(
