@@ -462,7 +462,10 @@ class Node:
         if self.leading:
             await self.transfer()
         await self.store.barrier()  # proves that another member leads a majority
-        rebuild.require_source(self.members(), self.integrity.differing)
+        # A voter that has just started its own rebuild is still connected. If both set their tables
+        # aside, no leader could be elected again.
+        unresponsive = await self.unresponsive_voters()
+        rebuild.require_source(self.members(), self.integrity.differing, unresponsive)
         await asyncio.to_thread(rebuild.delete_earlier_files, self.settings.directory)
         await self.resynchronize(rebuild.REQUESTED)
 

@@ -50,15 +50,18 @@ def delete_earlier_files(directory: Path) -> None:
             shutil.rmtree(folder)
 
 
-def require_source(members: tuple[Member, ...], differing: Collection[str]) -> None:
+def require_source(
+    members: tuple[Member, ...], differing: Collection[str], unresponsive: Collection[str] = ()
+) -> None:
     """Raise NotJoined unless the first member can be rebuilt from the others without an outage."""
     own, *others = members
     voters = [member for member in members if not member.replica]
-    remaining = [member for member in others if member.reachable and not member.replica]
+    remaining = {member.name for member in others if member.reachable and not member.replica}
+    remaining.difference_update(unresponsive)
     if 2 * len(remaining) <= len(voters):
         raise NotJoined(
             f"{own.name} cannot be rebuilt, because the other reachable voters are no majority: "
-            "start or add voters first"
+            "start or add voters, or wait until another rebuild has finished"
         )
     leader = next((member.name for member in others if member.role == "leader"), None)
     if leader in differing:

@@ -45,6 +45,15 @@ async def test_one_of_two_voters_refuses_with_advice(members):
     assert state_file(b.settings.directory).exists()
 
 
+async def test_a_rebuild_is_refused_directly_after_another_one_started(members, monkeypatch):
+    _, b, c = await members.three()
+    await b.rebuild()
+    monkeypatch.setattr("cluster.roles.RESPONSE_SECONDS", 0.2)
+    with pytest.raises(NotJoined, match="wait until another rebuild has finished"):
+        await c.rebuild()
+    assert not c.suspended
+
+
 async def test_a_differing_leader_is_rebuilt_and_is_no_source(members):
     a, b, c = await members.three()
     await a.store.transact(fill)
