@@ -418,7 +418,8 @@ def _select_nodes(config: Config) -> tuple[list[RunningNode], bool]:
 
 def _members(node: RunningNode) -> list[str]:
     """The names of the members of a node's cluster, other than itself."""
-    members = _cluster(node).get("members", [])
+    state = _cluster(node)
+    members = [] if state.get("removed") else state.get("members", [])  # it retains the old list
     return [member["name"] for member in members if member["name"] != node.name]
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from hexhub.config import load
 from hexhub.local.nodes import RunningNode
 from scripts import nodes
 
@@ -61,3 +62,11 @@ def test_it_says_what_a_node_waits_for_and_who_refuses_it(
         "waits for 2 more nodes; set CLUSTER_EXPECT=1 to run a single node",
         "no link with the node at 10.0.0.2:5000: the other end holds another secret",
     ]
+
+
+def test_a_removed_node_is_not_reported_as_a_member(seen, monkeypatch, tmp_path):
+    seen["removed"] = True
+    config, requests = load({}, checkout=tmp_path), []
+    monkeypatch.setattr(nodes, "_post", lambda node, path, body: requests.append(body) or 1)
+    assert nodes.join(config, "b@127.0.0.1", discard="a", replica=False) == 1
+    assert requests == [{"target": "b@127.0.0.1", "discard": "a"}]
