@@ -64,6 +64,8 @@ def recover(
         )
         copied_tables.mark(directory)
         index, term = keep(directory, name=me)
+        if me not in replicas and options.config.storage_type == "local":
+            missing = _report_voter_objects(options)
     except ClusterError as error:
         raise Failed(str(error), 5) from None
     finally:
@@ -71,7 +73,7 @@ def recover(
     show(
         {"index": index, "term": term, "discarded": others, "missing_objects": missing},
         as_json,
-        f"Recovered all data up to index {index}, term {term}. Writes that only "
+        f"Recovered {'the tables' if missing else 'all data'} up to index {index}, term {term}. Writes that only "
         f"{', '.join(others)} acknowledged are lost. Start this node, then join new nodes to it. "
         "With shared storage or scheduled backups, then run `hexhub takeover`.",
     )
@@ -94,11 +96,8 @@ def _store_replica_objects(
     finally:
         if config.storage_path.exists():
             restore_ownership(config.storage_path)
-    for each in missing[:MISSING_SHOWN_MAX]:
-        click.echo(f"missing  {each.object}  {each.used_by}", err=True)
-    if missing[MISSING_SHOWN_MAX:]:
-        click.echo(f"and {len(missing) - MISSING_SHOWN_MAX} more; --json lists all", err=True)
     listed = [asdict(each) for each in missing]
+    _print_missing(listed)
     if missing and not allow_missing:
         if as_json:
             show({"missing_objects": listed}, as_json, "")
@@ -108,3 +107,40 @@ def _store_replica_objects(
             7,
         )
     return listed
+
+
+def _report_voter_objects(options: Options) -> list[dict[str, str]]:
+    """List the objects that a recovered voter lacks. A failure does not undo the recovery."""
+    from cluster import ClusterError
+    from hexhub.errors import HubError
+    from hexhub.node.replica_recovery import find_missing_on_voter
+
+    config = options.config
+    try:
+        missing = [asdict(each) for each in asyncio.run(find_missing_on_voter(config))]
+    except (ClusterError, HubError, OSError) as error:
+        click.echo(
+            f"Warning: the objects were not checked: {error}. Keep the other members' data until "
+            "`hexhub cluster status --wait` succeeds.",
+            err=True,
+        )
+        return []
+    finally:
+        if config.storage_path.exists():
+            restore_ownership(config.storage_path)
+    if missing:
+        _print_missing(missing)
+        click.echo(
+            f"Warning: this node lacks {len(missing)} of the hub's objects. Before you delete "
+            f"another member's data, copy the files from its STORAGE_PATH to {config.storage_path}. "
+            "Otherwise, restore a backup or remove these releases.",
+            err=True,
+        )
+    return missing
+
+
+def _print_missing(missing: list[dict[str, str]]) -> None:
+    for each in missing[:MISSING_SHOWN_MAX]:
+        click.echo(f"missing  {each['object']}  {each['used_by']}", err=True)
+    if missing[MISSING_SHOWN_MAX:]:
+        click.echo(f"and {len(missing) - MISSING_SHOWN_MAX} more; --json lists all", err=True)

@@ -1,4 +1,4 @@
-"""Checks and stores the objects of a stopped read replica, for `hexhub cluster recover`."""
+"""Checks the objects of a stopped member and stores a replica's cached ones, for `hexhub cluster recover`."""
 
 from __future__ import annotations
 
@@ -51,6 +51,22 @@ async def store_objects(config: Config, *, allow_missing: bool) -> list[MissingO
                 async with spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
                     await backend.put(spooled)
         return missing
+
+
+async def find_missing_on_voter(config: Config) -> list[MissingObject]:
+    """Return the objects that a voter with local storage lacks, without reading the files.
+
+    Raises HubError, ClusterError, OSError.
+    """
+    async with AsyncExitStack() as stack:
+        scratch = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=config.data_dir)))
+        needed = await _referenced_objects(config, scratch / "cluster")
+        storage = await components.open_storage(config)
+        stack.push_async_callback(storage.close)
+        cache = LocalStorage(config.data_dir / replica_cache.DIRECTORY)  # from before a promotion
+        stack.push_async_callback(cache.close)
+        missing = await cache.missing(await storage.missing(needed))
+        return sorted(MissingObject(needed[each], each.hex()) for each in missing)
 
 
 async def _is_intact(storage: LocalStorage, checksum: bytes) -> bool:

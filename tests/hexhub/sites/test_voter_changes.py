@@ -2,6 +2,7 @@
 
 import asyncio
 import hashlib
+import json
 from contextlib import AsyncExitStack
 from functools import partial
 from unittest.mock import AsyncMock
@@ -17,6 +18,7 @@ from hexhub.schema import AuditRecord, CachedFile
 from hexhub.sites.shared import cluster_changes, cluster_objects, cluster_safety
 from hexhub.storage import backfill, peers, reachability
 from tests.hexhub import hubs
+from tests.hexhub.cli.commands import run
 from tests.hexhub.packages import package
 from tests.ports import free_ports
 
@@ -249,6 +251,23 @@ async def test_status_is_not_safe_on_a_voter_that_cannot_receive_objects(cluster
     second = await cluster.add("hub2")
     result = await cluster_safety.check(second.hub, 120)
     assert result["waits_for"] == "another voter cannot connect to hub2 yet"
+
+
+async def test_recovery_on_a_voter_lists_the_objects_that_it_lacks(cluster):
+    await cluster.add("hub2")
+    await cluster.publish("late")
+    for name in ("hub2", "hub1"):
+        await cluster.stop(name)
+    output = await asyncio.to_thread(
+        run,
+        *("cluster", "recover", "--discard-others", "hub1", "--json"),
+        environ={"DATA_DIR": str(cluster.folder / "hub2/data"), "NODE_NAME": "hub2"},
+    )
+    assert output.code == 0, output
+    assert json.loads(output.out)["missing_objects"] == [
+        {"used_by": "hexpm/early 1.0.0 tarball", "object": cluster.old.hex()}
+    ]
+    assert "lacks 1 of the hub's objects" in output.err
 
 
 async def test_the_first_run_link_works_on_every_member(tmp_path):
