@@ -81,8 +81,14 @@ async def apply(hub: Hub, change: MemberChange) -> Outcome:
     if node.suspended:  # the advice for a lost quorum would be wrong
         raise Unavailable(f"nothing was changed, because this node is suspended: {node.suspended}")
     if change.action == "leave" and len(node.members()) == 1:
+        if node.former_member:
+            raise StateConflict(
+                f"{change.name} has already left its cluster. Keep its data until `hexhub cluster "
+                "status --wait` succeeds on a member"
+            )
         raise StateConflict(
-            f"{change.name} is the only member of its cluster: stop it, and delete its data"
+            f"{change.name} is the only member of its cluster, and holds the only copy of the hub: "
+            "to move the hub, join another node first"
         )
     try:
         if change.action == "leave" and (node.removed or node.members()[0].role == "joining"):

@@ -174,5 +174,7 @@ async def transfer(hub: Hub, to: str | None) -> dict[str, object]:
         raise NotFound(f"no cluster member named {to}")
     if to is not None and to not in [member.name for member in hub.node.voters()]:
         raise StateConflict(f"{to} is a read replica and cannot lead: promote it first")
+    if any(member.name == to and not member.reachable for member in hub.node.voters()):
+        raise Unavailable(f"{to} is unreachable and cannot lead: start it, or name another voter")
     await hub.node.transfer(to)
     return {"leader": hub.node.status().leader}

@@ -270,6 +270,14 @@ async def test_recovery_on_a_voter_lists_the_objects_that_it_lacks(cluster):
     assert "lacks 1 of the hub's objects" in output.err
 
 
+async def test_a_refused_leave_does_not_advise_deleting_the_last_copy(cluster):
+    with pytest.raises(StateConflict, match="join another node first"):
+        await change(cluster.first, "leave", "hub1")
+    cluster.first.hub.node.former_member = True
+    with pytest.raises(StateConflict, match="has already left its cluster"):
+        await change(cluster.first, "leave", "hub1")
+
+
 async def test_the_first_run_link_works_on_every_member(tmp_path):
     found = Cluster(tmp_path)
     try:
