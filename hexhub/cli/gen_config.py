@@ -27,10 +27,21 @@ def _render_template(template: str, **values: str) -> str:
 def node_addresses(config: Config, given: Sequence[str]) -> list[str]:
     """Return each node's `host:port` from `given`, CLUSTER_NODES or the local node."""
     if given:
-        return [each if ":" in each else f"{each}:{config.port}" for each in given]
-    hosts = [member.partition("@")[2].rpartition(":") for member in config.cluster_nodes]
-    named = [f"{host or rest}:{config.port}" for host, _, rest in hosts]
-    return named or [f"127.0.0.1:{config.port}"]
+        addresses = list(map(_split_port, given))
+    else:  # CLUSTER_NODES has cluster ports
+        hosts = [_split_port(member.partition("@")[2])[0] for member in config.cluster_nodes]
+        addresses = [(host, "") for host in hosts or ["127.0.0.1"]]
+    return [f"{host}:{port or config.port}" for host, port in addresses]
+
+
+def _split_port(address: str) -> tuple[str, str]:
+    """Split `host[:port]`, and enclose an IPv6 address in brackets. The port may be empty."""
+    if address.count(":") > 1 and "[" not in address:
+        return f"[{address}]", ""
+    if ":" not in address or address.endswith("]"):
+        return address, ""
+    host, _, port = address.rpartition(":")
+    return host, port
 
 
 @click.group("gen-config", cls=CommandGroup)

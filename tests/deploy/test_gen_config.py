@@ -132,3 +132,10 @@ def test_proxies_listen_on_the_port_of_the_public_url() -> None:
     assert "listen 8443 ssl;" in generated("nginx", **url)
     assert "\n[fd00::1]:8443 {\n" in generated("caddy", HEXHUB_URL="https://[fd00::1]:8443")
     assert "\nlocalhost {\n" in generated("caddy", HEXHUB_URL="")
+
+
+def test_ipv6_nodes_get_brackets_and_a_port() -> None:
+    servers = "reverse_proxy [fd00::1]:4000 [fd00::2]:4000 [fd00::3]:4000 {"
+    options = ("--node", "[fd00::1]", "--node", "fd00::2", "--node", "[fd00::3]:4000")
+    assert servers in generated("caddy", *options)
+    assert servers in generated("caddy", CLUSTER_NODES="a@[fd00::1],b@fd00::2,c@[fd00::3]:5000")
