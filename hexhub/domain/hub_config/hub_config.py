@@ -16,6 +16,7 @@ from typing import Any, NoReturn
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.accounts import memberships
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import config_items, steps, webhooks_items
@@ -316,11 +317,20 @@ def _prunes(view: View, wanted: dict[str, Parts]) -> Iterator[Prune]:
     for row in view.scan(AppliedPart):
         managed[row.kind].append(row.name)
     with_members = {name[0] for name in wanted["member"]}
-    for kind in reversed(KINDS):
-        is_member = kind.word == "member"
-        for name in sorted(managed[kind.word]) if kind.remove else ():
-            if (config_items.member_name(view, name) if is_member else name) not in wanted[
-                kind.word
-            ]:
-                keep = is_member and name[0] not in with_members
-                yield Prune(kind=kind.word, name=name, keep_last_admin=keep)
+    items = [
+        (kind.word, name)
+        for kind in reversed(KINDS)
+        if kind.remove
+        for name in sorted(managed[kind.word])
+    ]
+    # Pruning a mapping to hub administration can demote the caller, which stops a large apply.
+    for word, name in sorted(items, key=_is_administrator_mapping):
+        is_member = word == "member"
+        if (config_items.member_name(view, name) if is_member else name) not in wanted[word]:
+            keep = is_member and name[0] not in with_members
+            yield Prune(kind=word, name=name, keep_last_admin=keep)
+
+
+def _is_administrator_mapping(item: tuple[str, Name]) -> bool:
+    word, name = item
+    return word == config_items.GROUP and name[1] == memberships.HUB

@@ -16,9 +16,11 @@ from cluster import Transaction
 from hexhub.backup import reencryption
 from hexhub.domain.accounts import users
 from hexhub.domain.core import budget
-from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.hub_config import batches, config_items, earlier_applies, hub_config
 from hexhub.domain.operations import batches as operations
+from hexhub.domain.sso import group_roles
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid, StateConflict
 from hexhub.formats import hub_config_file
@@ -147,6 +149,31 @@ async def test_another_node_finishes_an_apply(hub, monkeypatch):
     await other.resume()
     await other.resume()
     assert (there(hub), left(hub)) == (SHOWN, 0)
+
+
+async def test_pruning_the_callers_administrator_mapping_does_not_stop_the_apply(hub, monkeypatch):
+    store, now = hub.hub.store, hub.hub.now()
+    await hub.user("mara")
+    members = {f"user{number}@example.org": "read" for number in range(10)}
+    kept = {"organizations": {"acme": {"members": {"mara": "admin"}}}}
+    acme = {"members": {"mara": "admin", **members}}
+    await apply(hub, {"organizations": {"acme": acme}, "groups": {"operators": ["admin"]}})
+    await store.transact(group_roles.apply, "mara", ["operators"], group_roles.SCIM, now)
+    with store.view() as view:
+        origin = Origin(Actor(user=users.find(view, "mara")), operator=True)
+    run_batch = operations.run_batch
+
+    def synchronize_first(tx, *arguments):
+        group_roles.sync_roles(tx, "mara", now)
+        return run_batch(tx, *arguments)
+
+    monkeypatch.setattr(operations, "run_batch", synchronize_first)
+    monkeypatch.setattr(hub_config, "CHANGES_MAX", 1)
+    monkeypatch.setattr(budget, "BATCH_SIZE", 1)
+    await applying.apply(hub.hub, origin, [config_items.to_hub_file(kept)], now, prune=True)
+    assert (there(hub), left(hub)) == (kept, 0)
+    with store.view() as view:
+        assert not users.find(view, "mara").admin
 
 
 async def test_a_failed_batch_does_not_block_later_applies(hub, monkeypatch):
