@@ -12,7 +12,7 @@ import msgspec
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.config import hub_config_files
 from hexhub.errors import Malformed
-from hexhub.formats import hub_config_file
+from hexhub.formats import hub_config_file, rule_names
 
 APPLY_TIMEOUT_S = 600.0
 
@@ -82,6 +82,8 @@ def show_changes(changes: list[dict[str, Any]], as_json: bool) -> None:
 
 
 def _line(change: dict[str, Any]) -> str:
+    if change["part"].startswith("rule "):
+        change = _with_rule_names(change)
     said = f"{change['sign']} {change['part']}"
     if change["sign"] == "~":
         return f"{said}: {_value(change['before'])} -> {_value(change['after'])}"
@@ -89,6 +91,15 @@ def _line(change: dict[str, Any]) -> str:
     if change["sign"] == "-" and change["part"].startswith("publisher "):
         value = change["before"]  # A package can have several publishers.
     return said if value is None else f"{said}: {_value(value)}"
+
+
+def _with_rule_names(change: dict[str, Any]) -> dict[str, Any]:
+    """Spell a rule as users type it. JSON output has the stored ID."""
+    kind, repository, id = change["part"].split(" ", 2)
+    lines = {
+        key: rule_names.display_name(change[key]) for key in ("before", "after") if change[key]
+    }
+    return change | lines | {"part": f"{kind} {repository} {rule_names.display_name(id)}"}
 
 
 def _value(value: object) -> str:

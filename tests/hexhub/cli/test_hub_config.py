@@ -220,6 +220,14 @@ async def test_a_folder_is_one_set_up(node: Node, tmp_path: Path) -> None:
     assert (refused.code, "seats acme: is in two files" in refused.err) == (5, True)
 
 
+async def test_a_plan_prints_license_and_its_json_has_the_stored_id(node, tmp_path):
+    kept(tmp_path, "rules: [license deny AGPL-*]\n", "rules.yaml")
+    plan = "apply", "-f", str(tmp_path / "rules.yaml"), "--plan"
+    assert (await node(*plan)).out == "+ rule hexpm license deny AGPL-*: license deny AGPL-*\n"
+    [change] = json.loads((await node(*plan, "--json")).out)
+    assert change["part"] == "rule hexpm licence deny AGPL-*"
+
+
 BY_HAND = (
     "org create acme --admin mara",
     "org member add acme tomas --role write",
