@@ -34,7 +34,7 @@ def wait(
             try:
                 job = _poll(transport, id)
             except AccessDenied as error:
-                raise AccessDenied(f"{error}. Job {id} was not stopped") from None
+                raise AccessDenied(f"{error}. Job {id} may still be running") from None
             except Failed as error:
                 # A control socket fails only with its node, and there is no other node to ask.
                 if error.exit_code != UNAVAILABLE or isinstance(transport, SocketTransport):

@@ -332,7 +332,7 @@ async def test_a_suspended_user_loses_the_result_of_a_running_job(pair, compacti
     await pair.b.settled(lambda: compaction.calls)
     await pair.start("/users/otto/suspend")
     result = await command
-    assert (result.code, result.out, "was not stopped" in result.err) == (4, "", True)
+    assert (result.code, result.out, "may still be running" in result.err) == (4, "", True)
     compaction.set()
     assert (await pair("job", "attach", (await pair.newest_job())["id"])).code == 0
 
