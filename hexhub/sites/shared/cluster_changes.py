@@ -1,6 +1,6 @@
 """The one operation that removes, promotes or demotes a member.
 
-1. A majority of the remaining voters must respond.
+1. A majority of the remaining voters must respond, and must not use other storage.
 2. With local storage, every referenced object is copied to a majority of the new voters. Further
    rounds copy the objects that were referenced meanwhile.
 3. The audit record is written. It precedes the change, because a node that left cannot write.
@@ -115,6 +115,8 @@ async def _apply(hub: Hub, change: MemberChange, references: References) -> Outc
     if after == before and not change.removes:
         return Outcome()
     await _check_quorum(hub, change)
+    if after != before and not change.skip_copy:
+        await _check_storage(hub, change, after)
 
     copy = None
     if disk := storage_sharing.disk_for_member_change(hub, leaving=change.action == "leave"):
@@ -165,6 +167,19 @@ async def _check_quorum(hub: Hub, change: MemberChange) -> None:
     """Refuse before any work is done. The leader repeats this check when it commits."""
     if change.action != "promote":
         await hub.node.check_departure(change.name, "remove" if change.removes else "demote")
+
+
+async def _check_storage(hub: Hub, change: MemberChange, after: set[str]) -> None:
+    """Refuse to leave the hub to voters with other storage, which could not serve its objects."""
+    members = await storage_sharing.unverified_members(hub)
+    odd = {each.name for each in members if each.sharing == "mismatch"}
+    if change.name in odd - after:  # removing one of them is always allowed
+        return
+    if 2 * len(after - odd) <= len(after):
+        raise StateConflict(
+            f"the storage of {', '.join(sorted(odd & after))} differs from the cluster's, and "
+            "nothing was changed: run `hexhub doctor` there and correct its settings, or remove it"
+        )
 
 
 def _check_wanted(hub: Hub, change: MemberChange) -> None:

@@ -40,16 +40,20 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
     node = hub.node
     if node.former_member or node.members()[0].role == "joining":
         raise Unavailable(f"{node.settings.name} is not a cluster member")
+    unverified = await storage_sharing.unverified_members(hub)
     if reason := storage_sharing.not_ready_reason(hub):
         raise Unavailable(f"{reason} on {node.settings.name}: run `hexhub doctor` there")
     await hub.store.barrier()
     index, voter_ids = hub.store.applied, node.voter_ids
     await _require_voters(hub, index)
+    names = sorted(member.name for member in node.voters())
+    for each in unverified:
+        if each.name in names:
+            raise Unavailable(f"the storage of {each.name} is not verified: {each.detail}")
     if not isinstance(hub.storage, PeerStorage):
         return []
     if await hub.storage.reachability.delays_writes():
         raise Unavailable(f"another voter cannot connect to {node.settings.name} yet")
-    names = sorted(member.name for member in node.voters())
     copy = ObjectCopy(
         inventory=hub.storage.inventory, members=node.members, targets=names, copies=len(names)
     )

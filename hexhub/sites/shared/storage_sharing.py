@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hexhub.errors import StateConflict
 from hexhub.hub import Hub
+from hexhub.storage.comparison import FIRST_SCHEMA
 from hexhub.storage.peers import PeerStorage
 from hexhub.tasks.storage_sharing import MISMATCH, MemberStatus, Problem
 
@@ -43,6 +44,22 @@ def disk_for_member_change(hub: Hub, *, leaving: bool) -> PeerStorage | None:
         on_disks = migration.state == "copying" and migration.source == "local"
         return sharing.pair.disk if on_disks else None
     return sharing.pair.disk if sharing.uses_second() or problem.reason != MISMATCH else None
+
+
+async def unverified_members(hub: Hub) -> list[MemberStatus]:
+    """Test the members, and return those that are not known to share this node's storage.
+
+    Older members cannot be tested. A node whose own storage is wrong returns none.
+    """
+    if hub.files.migration is None:
+        return []
+    sharing = hub.files.migration.sharing
+    if any(each.sharing != "verified" for each in sharing.members()):
+        await sharing.check()  # a member that has just joined has no result yet
+    if sharing.problem():
+        return []
+    current = {each.name for each in hub.node.members() if each.schema >= FIRST_SCHEMA}
+    return [m for m in sharing.members() if m.sharing != "verified" and m.name in current]
 
 
 def health(hub: Hub) -> dict[str, object]:

@@ -1,6 +1,7 @@
 """Members verify that they share their storage, and the odd one stops serving."""
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
@@ -124,6 +125,25 @@ async def test_an_s3_voter_among_local_ones_still_stores_their_objects(cluster, 
         await cluster_changes.apply(odd.hub, removal)
     assert "storage mismatch" in (await cluster_safety.check(odd.hub, 1))["waits_for"]
     assert storage_sharing.disk_for_member_change(odd.hub, leaving=True) is odd.sharing.pair.disk
+
+
+async def test_the_hub_is_not_left_to_a_voter_with_other_storage(cluster, s3_server):
+    (first,) = await cluster.form(await bucket_settings(s3_server))
+    await cluster.publish(first)
+    await cluster.established(first)
+    odd = await cluster.add("odd")
+    await odd.reports("mismatch")
+    await until(lambda: len(first.hub.node.voters()) == 2)
+
+    async def is_reported():
+        return "Correct STORAGE_TYPE" in (await cluster_safety.check(first.hub, 1))["waits_for"]
+
+    leave = cluster_changes.MemberChange(action="leave", name=first.name, origin=OPERATOR)
+    with pytest.raises(StateConflict, match="the storage of odd differs"):
+        await cluster_changes.apply(first.hub, leave)
+    await until(is_reported)
+    await cluster_changes.apply(first.hub, replace(leave, action="remove", name="odd"))
+    assert (await cluster_safety.check(first.hub, 1))["safe"]
 
 
 async def test_an_outage_or_a_dead_member_is_not_verified(cluster, s3_server, monkeypatch):
