@@ -83,6 +83,9 @@ async def list_refs(call: Call) -> StreamResponse:
         raise NotFound(NOT_FOUND)
     if not commits.releases:
         commits.require_complete()
+    if commits.damaged:
+        # Without a quorum, the tarball may be intact on the members that are unreachable.
+        await call.hub.store.barrier()
     # A damaged latest release leaves no HEAD, so that no clone gets an older one instead.
     releases = [*commits.releases.values(), *commits.damaged]
     if commits.damaged:

@@ -14,6 +14,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from cluster import NoLeader
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves, removals, retention
@@ -210,6 +211,14 @@ async def test_a_storage_failure_is_never_a_partial_result(hub, mara, monkeypatc
         ).status == 503
     monkeypatch.undo()
     assert (await mara.get(REFS)).body.count(b"refs/tags/") == 2
+
+
+async def test_a_tarball_on_unreachable_members_does_not_shorten_the_refs(hub, mara, monkeypatch):
+    await mara.post("/api/check", data=manifest(hub.hub.url, commit(NEW)))  # caches one commit
+    monkeypatch.setattr(hub.hub.storage, "open", AsyncMock(side_effect=NotFound()))
+    assert (await mara.get(REFS)).body.count(b"refs/tags/") == 1
+    monkeypatch.setattr(hub.hub.store, "barrier", AsyncMock(side_effect=NoLeader("no leader")))
+    assert (await mara.get(REFS)).status == 503
 
 
 @pytest.mark.parametrize("cached_id", [False, True])
