@@ -26,7 +26,7 @@ from hexhub.errors import (
 from hexhub.formats import git_protocol
 from hexhub.formats.git_protocol import FetchRequest
 from hexhub.formats.rate_limits import READ
-from hexhub.formats.version import is_stable, sort_key
+from hexhub.formats.version import sort_key
 from hexhub.http import auth, bodies, responses
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
@@ -144,15 +144,15 @@ async def _read_request(call: Call) -> FetchRequest:
 async def _record_fetch(call: Call, releases: Sequence[Release]) -> None:
     """Count one download, for the latest release sent.
 
-    The client may check out any of the others, so a count of zero marks the stable ones as in use.
-    Marking pre-releases too would disable their retention for as long as anyone builds.
+    The client may check out any of the others, so a count of zero marks them as in use. That
+    includes pre-releases: retention would otherwise delete one that a project pins and builds daily.
     """
     hub, today = call.hub, call.now.date().isoformat()
     hub.counters.download(packages.latest(releases) or releases[0], call.now)
 
     def mark(view: View, release: Release) -> None:
         key = release.repository, release.package, release.version
-        if is_stable(release.version) and view.get(Downloads, *key, today) is None:
+        if view.get(Downloads, *key, today) is None:
             hub.counters.downloads(*key, call.now, 0)
 
     await time_slices.read(hub.store, releases, mark)

@@ -323,7 +323,7 @@ async def test_request_encodings_and_limits(hub, mara, monkeypatch):
     assert (await mara.post(UPLOAD, data=want(commit(OLD)))).status == 413
 
 
-async def test_a_fetch_is_one_download_and_protects_stable_releases(hub, mara, monkeypatch):
+async def test_a_fetch_is_one_download_and_protects_every_release_sent(hub, mara, monkeypatch):
     monkeypatch.setattr(usage_counters, "BATCH_MAX", 1)
     await mara.get(REFS)
     await hub.hub.counters.flush()
@@ -335,14 +335,11 @@ async def test_a_fetch_is_one_download_and_protects_stable_releases(hub, mara, m
         assert [row.count for row in view.scan(Downloads)] == [0, 1]
 
 
-async def test_a_fetch_protects_a_pre_release_only_if_it_is_the_latest_sent(hub, mara):
+async def test_a_fetch_protects_the_pre_releases_that_a_project_may_pin(hub, mara):
     builds = [package("core", f"2.0.0-dev.{number}") for number in (1, 2)]
     for build in builds:
         await publish(mara, build)
-    await mara.post(UPLOAD, data=want(*map(commit, (NEW, *builds))))
-    await hub.hub.counters.flush()
-    assert in_use(hub) == {"1.1.0"}
-    await mara.post(UPLOAD, data=want(commit(builds[0])))
+    await mara.post(UPLOAD, data=want(commit(NEW), commit(builds[0])))
     await hub.hub.counters.flush()
     assert in_use(hub) == {"1.1.0", "2.0.0-dev.1"}
 
