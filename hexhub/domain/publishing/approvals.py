@@ -118,7 +118,7 @@ def publish(
 
 
 def _new_row(release: Release, meta: PackageMeta, needed: int, now: datetime) -> StagedRelease:
-    """A staged release starts without docs, so that only reviewed docs are published with it."""
+    """A staged release starts without docs, so that an approval covers only newly uploaded docs."""
     return StagedRelease(
         repository=release.repository,
         package=release.package,
@@ -353,6 +353,7 @@ def _publish_approved(tx: Transaction, row: StagedRelease, now: datetime) -> Rel
     release = msgspec.structs.replace(
         row.release,
         retirement=earlier.retirement if earlier else None,
+        docs_checksum=row.release.docs_checksum or (earlier.docs_checksum if earlier else None),
         # A replacement must not restart the hour in which a public release can change.
         created_at=earlier.created_at if earlier and row.repository == PUBLIC else now,
         updated_at=now,
@@ -466,7 +467,7 @@ def _stage_docs(
 def delete_docs(
     tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
 ) -> None:
-    """Delete the staged docs of a version or, if nothing is staged, its published docs."""
+    """Delete the staged docs of a version or, if there are none, its published docs."""
     release, row = _for_maintainer(tx, origin, repository, name, version)
     if row is None:
         docs.put(tx, origin, release, None, now)
@@ -474,6 +475,8 @@ def delete_docs(
         _withdraw(tx, origin, row, now)
     elif release.has_docs:
         _stage_docs(tx, origin, row, None, now)
+    elif (published := tx.get(Release, repository, name, row.version)) is not None:
+        docs.put(tx, origin, published, None, now)  # a staged replacement would inherit them
 
 
 def revert(

@@ -8,7 +8,7 @@ from cluster import ClusterError, View
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.operations import notices
 from hexhub.domain.publishing import releases
-from hexhub.errors import BadRequest, HubError, TooManyRequests
+from hexhub.errors import BadRequest, Forbidden, HubError, TooManyRequests
 from hexhub.http import auth, bodies, negotiation, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
@@ -57,6 +57,9 @@ async def _respond(call: Call, handler: Handler) -> StreamResponse:
 
 
 def _error_response(call: Call, error: Exception) -> StreamResponse:
+    if isinstance(error, Forbidden) and _is_upload(call):
+        # After a 403, Hex prints "Package with name … already exists" instead of the response body.
+        call.message = responses.quoted_message(str(error))
     response = responses.error_object(call, error, call.format, publishing=_is_package_write(call))
     if bodies.expects_continue(call.request):
         response.force_close()

@@ -199,6 +199,26 @@ async def test_docs_of_a_published_release_need_approval(hub, mara, olaf, review
     assert rows(hub, s.StagedRelease, "acme", "core", "1.0.0") == []
 
 
+@pytest.mark.parametrize("deleted", [False, True])
+async def test_an_approved_replacement_keeps_the_published_docs(mara, olaf, reviewer, deleted):
+    archive, url = docs(), "/repos/acme/docs/core-1.0.0.tar.gz"
+    await mara.post(f"{PUBLISHED}/docs", data=archive)
+    await olaf(PUBLISHED)
+    await mara.publish(package("core", text="fixed"), repository="acme", replace=True)
+    assert "unchanged" in (await reviewer.get("/staged/acme/core/1.0.0")).text
+    if deleted:
+        await mara.delete(f"{PUBLISHED}/docs")
+    assert (await olaf(PUBLISHED)).status == 200
+    assert ((await mara.get(url)).body == archive) is not deleted
+
+
+async def test_hex_receives_the_reason_for_a_forbidden_publish(hub, mara):
+    await restrict(hub)
+    answer = await mara.publish(package("core", "1.2.0"), repository="acme")
+    assert answer.status == 403
+    assert "trusted publishers only" in answer.headers["X-Hex-Message"]
+
+
 async def test_staged_docs_cannot_resurrect_a_reverted_release(mara, olaf):
     await mara.post(f"{PUBLISHED}/docs", data=docs())
     assert (await mara.delete(PUBLISHED)).status == 204
