@@ -21,6 +21,8 @@ class AffectedPackage(Value, kw_only=True):
     package: str
     ranges: tuple[AdvisoryRange, ...] = ()
     versions: tuple[str, ...] = ()
+    moved_from: str | None = None
+    """For an entry that a package move added, the repository that the OSV record names."""
 
 
 class Reference(Value, kw_only=True):

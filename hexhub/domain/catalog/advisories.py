@@ -6,7 +6,7 @@ An import touches the affected packages, so that their registry entries and page
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import cache
@@ -79,7 +79,11 @@ def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | No
     if before is not None and entry.modified_at < before.modified_at:
         return None  # an old export must not undo a correction
     if entry.affected:
-        return _row(entry)
+        row = _row(entry)
+        for one in before.affected if before else ():
+            if one.moved_from is not None:  # the record still names the earlier repository
+                row = _with_copies(row, one.moved_from, one.package, one.repository)
+        return row
     if entry.other_ecosystem:
         return _row(entry) if before is not None else None
     if entry.withdrawn_at is None:
@@ -87,6 +91,26 @@ def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | No
     return msgspec.structs.replace(
         before or _row(entry), withdrawn_at=entry.withdrawn_at, modified_at=entry.modified_at
     )
+
+
+def extended_to(view: View, repository: str, name: str, target: str) -> Iterator[Advisory]:
+    """Yield the rows to store so that a package's advisories also apply to it in `target`.
+
+    The original entries remain, because lock files may still name the earlier repository.
+    """
+    for row in list(view.find(Advisory, "package", f"{repository}/{name}")):
+        if (extended := _with_copies(row, repository, name, target)) != row:
+            yield extended
+
+
+def _with_copies(row: Advisory, repository: str, name: str, target: str) -> Advisory:
+    copies = (
+        msgspec.structs.replace(one, repository=target, moved_from=one.moved_from or repository)
+        for one in _affected_entries(row, repository, name)
+        if one.moved_from != target
+    )
+    added = tuple(one for one in copies if one not in row.affected)
+    return msgspec.structs.replace(row, affected=row.affected + added)
 
 
 def _notify_owners(

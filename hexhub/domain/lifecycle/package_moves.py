@@ -12,7 +12,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import grants, organizations
 from hexhub.domain.auth import job_keys
 from hexhub.domain.cascade import cascade
-from hexhub.domain.catalog import owners, packages, publishing_rules, quotas
+from hexhub.domain.catalog import advisories, owners, packages, publishing_rules, quotas
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import batches, locks
@@ -56,7 +56,7 @@ def move(
 class MovePackage(batches.Operation, frozen=True, kw_only=True):
     """Moves a package in phases. Clients see only the repository that has the `Package` row.
 
-    copy:    copy the releases to the target, then move the `Package` row in one transaction
+    copy:    copy the releases and advisories, then move the `Package` row in one transaction
     reserve: copy the reserved versions, before the target accepts releases
     finish:  delete the original releases, and move the download counts and scan results
     undo:    delete the copies, if the move fails or is stopped while it copies
@@ -119,6 +119,9 @@ class MovePackage(batches.Operation, frozen=True, kw_only=True):
             batch.done += 1
         if self.after and not batch.has_more:
             self._update_copies(tx, batch)
+        if not batch.has_more:
+            for advisory in batch.take(advisories.extended_to(tx, *key, self.target)):
+                tx.put(advisory)
         if batch.has_more:
             return replace(self, after=after)
         if self.after:

@@ -7,9 +7,11 @@ from typing import Any
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats import osv, registry
+from tests.hexhub.domain.lifecycle.test_package_moves import move
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.registry import registry_package, versions
+from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 
 
@@ -98,3 +100,21 @@ async def test_an_older_record_undoes_neither_a_correction_nor_a_withdrawal(hub,
     later = "2026-04-01T00:00:00Z"
     await put(hub, {"id": advisory()["id"], "modified": later, "withdrawn": later}, advisory())
     assert (await registry_package(hub, "acorn")).advisories == ()
+
+
+async def test_advisories_and_their_updates_follow_a_moved_package(hub, mara):
+    async def worst(name):
+        return (await mara.post("/api/check", data=mix_lock({name: "1.0.0"}))).value["worst"]
+
+    await publish(mara, "1.0.0")
+    await put(hub, advisory())
+    for source, target in (("hexpm", "acme"), ("acme", "zenith")):
+        await hub.organization(target, mara)
+        await move(hub, "acorn", source, target)
+        assert await worst(f"{target}/acorn") == "high"
+    assert await put(hub, advisory()) == []
+    await put(hub, advisory(severity=[], database_specific={"severity": "critical"}))
+    assert await worst("zenith/acorn") == "critical"
+    corrected = {"package": {"ecosystem": "Hex", "name": "acorn"}, "versions": ["0.9.0"]}
+    await put(hub, advisory(affected=[corrected]))
+    assert await worst("zenith/acorn") is None
