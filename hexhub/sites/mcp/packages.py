@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import Mapping
 
 from hexhub.domain.accounts import permissions
-from hexhub.domain.catalog import advisories, owners, packages
+from hexhub.domain.catalog import owners, packages
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import BadRequest, NotFound, TooLarge
 from hexhub.formats.rule_names import display_name
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, Advisory, Release
+from hexhub.schema import PUBLIC, Release
 from hexhub.search import Query
 from hexhub.sites.shared import (
     availability,
@@ -20,6 +20,7 @@ from hexhub.sites.shared import (
     file_diff,
     git_releases,
     lock_reports,
+    package_advisories,
     projects_locks,
     rule_verdicts,
     visibility,
@@ -116,6 +117,9 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
     wanted = [shown.release(given["version"])] if "version" in given else shown.releases
     supported = (each for each in available.installable if each.retirement is None)
     best = packages.latest(supported) or available.latest
+    with call.hub.store.view() as view:
+        known = package_advisories.of_package(view, repository, name, shown.releases, shown.signed)
+        people = [each.username for each in owners.all_of(view, shown.package)]
     lines = [f"# {_name(repository, name)}", ""]
     lines += [" ".join((shown.package.meta.description or "").split())]
     if best is not None:
@@ -124,6 +128,8 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
         lines += [f"In {file}: {line}" for file, line in others]
         if shown.ours and "gleam" in best.build_tools:
             lines.append("Gleam needs every entry shown. Git reads the API key from ~/.netrc.")
+        if ids := [each.id for each in known if best.version in each.versions]:
+            lines.append(f"Warning: {best.version} is affected by {', '.join(ids)}.")
     else:
         lines += ["", "No version may be used here."]
     lines += [
@@ -131,9 +137,6 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
         f"## {'Requested version' if 'version' in given else 'Versions, newest first'}",
         "",
     ]
-    with call.hub.store.view() as view:
-        known = advisories.of_package(view, repository, name)
-        people = [each.username for each in owners.all_of(view, shown.package)]
     for release in wanted[:VERSIONS_MAX]:
         verdict = available.blocked.get(release.version, ALLOWED)
         lines.append(f"- {release.version}{_state(release, verdict, known)}")
@@ -145,13 +148,15 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
     return "\n".join(lines)
 
 
-def _state(release: Release, verdict: Verdict, known: list[Advisory]) -> str:
+def _state(
+    release: Release, verdict: Verdict, known: list[package_advisories.AdvisorySummary]
+) -> str:
     said = []
     if verdict.refused:
         said.append(f"refused here: {verdict.why}")
     if release.retirement is not None:
         said.append(f"retired: {release.retirement.message or release.retirement.reason}")
-    said += [f"{row.id}: {row.summary}" for row in known if advisories.affects(row, release)]
+    said += [f"{row.id}: {row.summary}" for row in known if release.version in row.versions]
     return f" ({'; '.join(said)})" if said else ""
 
 

@@ -12,13 +12,18 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.shared import attestations, availability, git_releases, visibility
+from hexhub.sites.shared import (
+    attestations,
+    availability,
+    git_releases,
+    package_advisories,
+    visibility,
+)
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.packages import (
     blocked_dependencies,
     files,
     hexpm_redirects,
-    package_advisories,
     package_dependents,
 )
 from hexhub.sites.web.packages.package_tabs import TABS

@@ -41,6 +41,14 @@ class AdvisorySummary:
         """The sort key: most severe first, then by ID."""
         return RATINGS.index(self.rating) if self.rating in RATINGS else UNRATED, self.id
 
+    def covers(self, other: AdvisorySummary) -> bool:
+        """Whether `other` is the same vulnerability, without more versions or a higher rating."""
+        return (
+            not {self.id, *self.aliases}.isdisjoint((other.id, *other.aliases))
+            and self.versions >= other.versions
+            and self.order[0] <= other.order[0]
+        )
+
 
 def of_package(
     view: View,
@@ -52,11 +60,11 @@ def of_package(
     """Merge imported advisories with those in the upstream's signed registry."""
     rows = advisories.of_package(view, repository, name)
     found = [_imported(row, repository, name, releases) for row in rows]
-    said = {id_ for row in rows for id_ in (row.id, *row.aliases)}
     if upstream is not None:
-        for at, each in enumerate(upstream.advisories):
-            if said.isdisjoint((each.id, *each.aliases)):
-                found.append(_signed(each, at, upstream, releases))
+        signed = [
+            _signed(each, at, upstream, releases) for at, each in enumerate(upstream.advisories)
+        ]
+        found += [each for each in signed if not any(one.covers(each) for one in found)]
     return sorted(found, key=lambda each: each.order)
 
 
