@@ -131,7 +131,12 @@ class LockCheck:
             elif verdict.refused:
                 found.append(lock_findings.of_verdict(verdict))
         else:
-            found = _stored_advisories(view, locked)
+            # An entry that cannot be revalidated still proves its findings.
+            listed = _find(facts.package, locked.version) if facts.package else None
+            if facts.package is not None and listed is not None:
+                found = lock_findings.of_release(locked, facts.package, listed)
+            else:
+                found = _stored_advisories(view, locked)
             if blocked_by == "deny":
                 found.append(lock_findings.of_verdict(verdict))
         found += lock_findings.of_commit(locked)
@@ -239,10 +244,14 @@ class LockCheck:
                     await asyncio.gather(
                         *(load_remote(self._mirror, pending) for _ in range(CONCURRENCY))
                     )
-            for each in remote:  # a recorded removal also applies after the deadline
+            for each in remote:  # cached evidence also applies after a failure or the deadline
                 if found[each].not_checked:
                     status = await self._mirror.releases.cached(each.name, each.version)
-                    found[each] = replace(found[each], removed=status.state is State.REMOVED)
+                    found[each] = RegistryFacts(
+                        self._with_stored_advisories(status.package) if status.package else None,
+                        not_checked=OUTAGE,
+                        removed=status.state is State.REMOVED,
+                    )
                     await asyncio.sleep(0)
         return found
 
@@ -267,14 +276,17 @@ class LockCheck:
             return RegistryFacts(own=True)
         return RegistryFacts(not_checked=NO_UPSTREAM) if self._mirror is None else None
 
+    def _with_stored_advisories(self, package: RegistryPackage) -> RegistryPackage:
+        with self._store.view() as view:
+            return advisories.with_local_advisories(view, package)
+
     async def _upstream(self, mirror: Mirror, locked: LockedRelease) -> RegistryFacts:
         status = await mirror.releases.lookup(locked.name, locked.version, locked.checksum)
         package, release = status.package, None
         if package is not None:
             if self._rules.for_repository(PUBLIC).needs_licenses(locked.name, locked.version):
                 package = await mirror.licenses.attach(package, locked.version)
-            with self._store.view() as view:
-                package = advisories.with_local_advisories(view, package)
+            package = self._with_stored_advisories(package)
             release = _find(package, locked.version) if status.state is State.PRESENT else None
         return RegistryFacts(
             package,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
 from hexhub.repositories import lock_check
@@ -110,3 +112,18 @@ async def test_projects_show_upstream_licenses_and_incomplete_checks(pair):
     pair.between.fault = "reset"
     await pair.mara.put(f"{projects}/shop/lock", data=mix_lock({"elm": "1.0.0"}))
     assert (await pair.mara.get(projects)).value[0]["incomplete"]
+
+
+@pytest.mark.parametrize("cause", ["404", "deadline"])
+async def test_cached_advisories_fail_an_incomplete_check(pair, monkeypatch, cause):
+    await pair.publish("acorn", "1.0.0")
+    await put(pair.upstream, advisory())
+    assert (await gate(pair, {"acorn": "1.0.0"})).status == 422
+    pair.hub.clock.ahead += 5 * pair.hub.minute
+    if cause == "deadline":
+        monkeypatch.setattr(lock_check, "UPSTREAM_DEADLINE_S", 0)
+    else:
+        pair.between.fault = cause
+    answer = await gate(pair, {"acorn": "1.0.0"}, "fail=high&allow_incomplete=true")
+    assert [each["reason"] for each in answer.value["not_checked"]] == ["upstream_unavailable"]
+    assert answer.status == 422
