@@ -65,7 +65,7 @@ async def overview(hub: Hub, organization: str) -> list[dict[str, Any]]:
                 "packages": main.packages,
                 "worst": highest_severity(counts),
                 "findings": counts,
-                "incomplete": row is None or row.incomplete,
+                "incomplete": row is None or row.incomplete or bool(main.unreadable),
                 "checked_at": row.checked_at if row else None,
             }
         )

@@ -160,14 +160,16 @@ async def _mark_inaccessible(
                 is_outsider or third_party is not None or (has_organizations and names_organization)
             )
         # rebar.lock names no repositories, so a private package looks like a missing public one.
-        is_missing = each.not_checked == NO_UPSTREAM or any(
-            finding.kind == "unknown" for finding in each.findings
-        )
-        return kind == "rebar.lock" and is_outsider and is_missing
+        is_strict = is_outsider or (has_organizations and third_party is not None)
+        return kind == "rebar.lock" and is_strict and _is_missing(each)
 
     return await time_slices.gather(
         replace(each, not_checked=NO_ACCESS) if may_be_private(each) else each for each in checked
     )
+
+
+def _is_missing(each: CheckedRelease) -> bool:
+    return each.not_checked == NO_UPSTREAM or any(one.kind == "unknown" for one in each.findings)
 
 
 async def _with_repositories(
@@ -332,7 +334,8 @@ async def recheck(call: Call, lock: ProjectLock) -> Report:
     if unreadable := set(lock.unreadable):
         checked = await time_slices.gather(
             replace(each, not_checked=NO_ACCESS)
-            if each.not_checked == OTHER_REPOSITORY and each.release.organization in unreadable
+            if each.release.organization in unreadable
+            and (each.not_checked == OTHER_REPOSITORY or _is_missing(each))
             else each
             for each in checked
         )

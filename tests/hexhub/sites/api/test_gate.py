@@ -214,5 +214,19 @@ async def test_a_stored_lock_file_with_unreadable_packages_stays_incomplete(hub,
     uploaded = await mara.request("PUT", f"{path}/lock", data=lock_from("hexpm:beta"))
     assert uploaded.value["outcome"] == "incomplete"
     assert (await mara.get(path)).value["outcome"] == "incomplete"
+    assert (await mara.get(PROJECTS)).value[0]["incomplete"]
     await mara.request("PUT", f"{path}/lock?third_party=hexpm:beta", data=lock_from("hexpm:beta"))
     assert (await mara.get(path)).value["outcome"] == "passed"
+    assert not (await mara.get(PROJECTS)).value[0]["incomplete"]
+
+
+async def test_third_party_requires_access_to_the_packages_of_a_rebar_lock(mara):
+    path = "/api/orgs/acme/projects/shop"
+    lock = b'[{<<"ledger">>,{pkg,<<"ledger">>,<<"1.0.0">>},0}].\n'
+    for query, expected, outcome in (
+        ("", 200, "passed"),
+        ("third_party=", 403, "incomplete"),
+        ("third_party=hexpm", 200, "passed"),
+    ):
+        assert (await mara.put(f"{path}/lock?fail=high&{query}", data=lock)).status == expected
+        assert (await mara.get(path)).value["outcome"] == outcome
