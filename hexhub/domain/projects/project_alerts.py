@@ -6,7 +6,7 @@ Each user receives at most one digest email a day. Later findings wait for the n
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from datetime import datetime, timedelta
 
 import msgspec
@@ -16,6 +16,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.core import events, mail_queue
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.projects.lock_findings import LEVELS, OUTAGE, CheckedRelease, Finding
+from hexhub.formats.lockfile import LockedRelease
 from hexhub.schema import (
     PUBLIC,
     DayFindings,
@@ -92,17 +93,21 @@ def record_and_notify(
     results: Sequence[CheckedRelease],
     administrators: Sequence[str],
     now: datetime,
+    added: Container[LockedRelease] = (),
 ) -> None:
-    """Store the result of rechecking a lock file, and send alerts for new findings.
+    """Store the result of checking a lock file, and send alerts for new findings.
 
-    The caller lists the organization's `administrators` once for all of its projects.
+    The caller lists the organization's `administrators` once for all of its projects. Releases
+    that an upload `added` cause no alert, because its response reports them.
     """
-    if tx.get(ProjectLock, lock.organization, lock.project, lock.ref) != lock:
+    current = tx.get(ProjectLock, lock.organization, lock.project, lock.ref)
+    if current is None or current.upload != lock.upload:
         return  # A newer upload replaced the lock file, and was checked separately.
     if tx.get(Organization, lock.organization) is None:
         return  # A write would conflict with the batches that delete the organization's projects.
-    if new_findings := record_findings(tx, lock, results, now):
-        add_to_digests(tx, lock, new_findings, administrators, now)
+    found = record_findings(tx, lock, results, now)
+    if new_findings := [pair for pair in found if pair[0].release not in added]:
+        add_to_digests(tx, current, new_findings, administrators, now)
         _announce(tx, lock, new_findings, now)
 
 

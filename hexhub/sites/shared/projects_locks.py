@@ -32,7 +32,7 @@ from hexhub.formats.lockfile import ExternalDependency, Lock, LockedRelease
 from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, Organization, ProjectLock, ProjectRelease
+from hexhub.schema import PUBLIC, Membership, Organization, ProjectLock, ProjectRelease
 from hexhub.sites.shared import projects_git
 from hexhub.sites.shared.lock_reports import Report
 
@@ -274,8 +274,24 @@ async def upload(
             left = projects.cleanup_marker(before, call.now)
             while await hub.store.transact(projects.delete_leftover, left):
                 pass
-    await hub.store.transact(project_alerts.record_findings, stored, report.releases, call.now)
+    await _record_findings(call, stored, report, known or ())
     return stored, report
+
+
+async def _record_findings(
+    call: Call, lock: ProjectLock, report: Report, previous: Sequence[LockedRelease]
+) -> None:
+    """An upload can be the first check to see an advisory for a release that was already locked."""
+    store, identity = call.hub.store, attrgetter("organization", "name", "version")
+    locked = set(map(identity, previous))
+    added = {each.release for each in report.found if identity(each.release) not in locked}
+    administrators = []
+    if len(added) < len(report.found):
+        members = await table_scans.collect_rows(store, Membership, lock.organization)
+        administrators = [row.username for row in members if row.role == "admin"]
+    await store.transact(
+        project_alerts.record_and_notify, lock, report.releases, administrators, call.now, added
+    )
 
 
 async def releases_of(hub: Hub, lock: ProjectLock) -> list[LockedRelease]:

@@ -96,6 +96,14 @@ async def test_who_sent_a_bad_lock_knows_already(
     assert [mail.values.get("line01") for mail in mails(hub)] == [None]
 
 
+async def test_an_upload_that_first_sees_an_advisory_sends_the_alert(hub, mara, checks):
+    await learn(hub)
+    await mara.put(PATH.format("shop"), data=mix_lock({"acorn": "1.0.0"}))
+    await checks.check_changed()
+    (mail,) = mails(hub)
+    assert "acme/shop (main): acorn 1.0.0" in mail.values["line00"]
+
+
 async def test_a_rule_of_the_organization_counts(
     hub: TestHub, mara: Person, checks: ProjectChecks
 ) -> None:
