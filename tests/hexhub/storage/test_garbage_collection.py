@@ -1,10 +1,15 @@
 """The scheduled sweep: its keep-set, grace period and safety limit."""
 
 from datetime import timedelta
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from hexhub.schema import Release
+from hexhub.storage.ownership import DeletionRefused
+from hexhub.storage.s3 import S3Storage
+from hexhub.tasks.garbage_collection import GarbageCollector, Plan
 from tests.hexhub import hubs
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import docs, package
@@ -90,3 +95,39 @@ async def test_a_lagging_member_catches_up_before_it_sweeps(tmp_path, monkeypatc
         backdate(folder)
         await node.hub.hub.files.collector.sweep(3600)
     assert (tarball.exists(), garbage.exists()) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("garbage", "in_use", "is_implausible"),
+    [(0, 0, False), (1, 0, True), (10, 1, False), (11, 10, True), (11, 11, False)],
+)
+def test_the_safety_limit(garbage, in_use, is_implausible):
+    plan = Plan(set(), 0, 0.0, garbage + in_use, in_use, [None] * garbage)
+    assert plan.implausible == is_implausible
+
+
+@pytest.mark.parametrize(
+    ("in_bucket", "leading", "unreachable", "sweeps"),
+    [
+        (False, False, "replica", True),
+        (False, True, "voter", False),
+        (True, False, None, False),
+        (True, True, None, True),
+    ],
+)
+async def test_a_sweep_needs_ownership_every_voter_and_for_a_bucket_the_leader(
+    monkeypatch, in_bucket, leading, unreachable, sweeps
+):
+    backend = Mock(S3Storage) if in_bucket else Mock()
+    monkeypatch.setattr("hexhub.tasks.garbage_collection.backend_of", lambda storage: backend)
+    members = [
+        SimpleNamespace(name=name, replica=name == "replica", reachable=name != unreachable)
+        for name in ("voter", "replica")
+    ]
+    node = Mock(leading=leading, members=lambda: members, store=AsyncMock())
+    collector = GarbageCollector(node, Mock(sweep=AsyncMock(return_value=1)), AsyncMock())
+    collector.plan = AsyncMock(return_value=Plan(set(), 0, 0.0, 1, 1, []))
+    assert await collector.sweep(0) == sweeps
+    collector.ownership.require_exclusive.side_effect = DeletionRefused("another hub owns it")
+    with pytest.raises(DeletionRefused):
+        await collector.sweep(0)

@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
+import msgspec
 import pytest
 
+from cluster import Change
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import CannotStart, NotFound
-from hexhub.schema import Release
+from hexhub.schema import OperationLock, Release, Removed
 from hexhub.task_runner import TaskRunner
 from hexhub.tasks.removed_objects import Eraser
 from tests.hexhub.hubs import Person, TestHub
@@ -141,3 +144,41 @@ async def test_a_running_eraser_hears_of_a_removal(hub: TestHub, mara: Person) -
             await running
     with pytest.raises(NotFound):
         await hub.hub.storage.open(checksum)
+
+
+async def test_a_lagging_member_catches_up_before_it_erases(hub, mara, monkeypatch):
+    await published(hub, mara)
+    store = hub.hub.store
+    with store.view() as view:
+        (release,) = view.scan(Release)
+    await remove(hub)
+    monkeypatch.setattr(store, "barrier", lambda: store.transact(lambda tx: tx.put(release)))
+    assert await Eraser(store, hub.hub.storage).erase_removed() == 0
+
+
+async def test_the_unpacked_copy_is_erased_too(hub, mara):
+    checksum, unpacked = await published(hub, mara), AsyncMock()
+    await remove(hub)
+    await Eraser(hub.hub.store, hub.hub.storage, unpacked).erase_removed()
+    unpacked.erase.assert_awaited_once_with(checksum)
+
+
+async def test_a_position_from_before_a_rollback_is_ignored(hub, mara, tmp_path):
+    await published(hub, mara)
+    await remove(hub)
+    path = tmp_path / "erased"
+    path.write_bytes(msgspec.msgpack.encode({"index": hub.hub.store.applied + 1000}))
+    assert await Eraser(hub.hub.store, hub.hub.storage, path=path).erase_removed() == 1
+
+
+def test_removals_moves_and_snapshots_wake_the_task():
+    for keys, wakes in (
+        (None, True),
+        ([(Removed, ())], True),
+        ([(OperationLock, ())], True),
+        ([(Release, ())], False),
+    ):
+        listeners = []
+        task = Eraser(Mock(subscribe=listeners.append), Mock()).task()
+        listeners[0](Change(1, keys))
+        assert task.wake.is_set() == wakes

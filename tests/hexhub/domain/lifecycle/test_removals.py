@@ -2,12 +2,25 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
 
-from hexhub.domain.core import mail_queue
+from cluster import Transaction
+from hexhub.domain.core import mail_queue, objects
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import organization_removal, removals
 from hexhub.errors import Invalid, NotFound
+from hexhub.schema import (
+    AuditRecord,
+    ExpiredRelease,
+    FormerName,
+    Owner,
+    Package,
+    Quota,
+    Release,
+    Removed,
+)
 from tests.hexhub.hubs import Answer, Person, TestHub
 from tests.support.packages import tarball
 
@@ -97,3 +110,98 @@ async def test_an_organization_that_alone_owns_a_public_package_stays(
         await hub.hub.store.transact(
             organization_removal.remove, OPERATOR, "forest", "closed", hub.hub.now()
         )
+
+
+@pytest.mark.parametrize("version", ["1.0.0", None])
+async def test_a_removal_is_a_revocation_that_frees_quota_and_is_reported(hub, mara, version):
+    await hub.user("tomas")
+    await hub.organization("forest", mara, tomas="write")
+    store, now = hub.hub.store, hub.hub.now()
+    await store.transact(lambda tx: tx.put(Quota(repository="forest", updated_at=now)))
+    for each in ("1.0.0", "1.1.0"):
+        await publish(mara, each, "forest")
+    for name in ("forest", "tomas"):
+        owner = Owner(repository="forest", package="acorn", username=name)
+        await store.transact(Transaction.put, owner)
+
+    def remove(tx):
+        if version:
+            removals.remove_release(tx, OPERATOR, "forest", "acorn", version, "leak", now)
+        else:
+            removals.remove_package(tx, OPERATOR, "forest", "acorn", "leak", now)
+        return tx.is_revocation({})
+
+    assert await store.transact(remove)
+    with store.view() as view:
+        assert view.get(Quota, "forest").used_bytes == sum(row.size for row in view.scan(Release))
+        assert view.count(Owner, "forest") == (2 if version else 0)
+        assert view.get(Removed, "forest", "acorn", version or "") is not None
+        actions = {row.action for row in view.scan(AuditRecord)}
+        mails = [each for each in mail_queue.newest(view, 9) if each.template == "package_removed"]
+    assert ("release.remove" if version else "package.remove") in actions
+    assert sorted(each.to for each in mails) == ["mara@example.org", "tomas@example.org"]
+
+
+async def test_removing_the_last_release_removes_the_package_and_withholds_its_name(hub, mara):
+    await publish(mara, "1.0.0")
+    store, now = hub.hub.store, hub.hub.now()
+
+    def remove(version, reason="leak"):
+        return store.transact(
+            removals.remove_release, OPERATOR, "hexpm", "acorn", version, reason, now
+        )
+
+    with pytest.raises(NotFound):
+        await remove("2.0.0")
+    for reason in (None, "x" * (removals.REASON_LENGTH_MAX + 1)):
+        with pytest.raises(Invalid):
+            await remove("1.0.0", reason)
+    await remove("1.0.0")
+    with store.view() as view:
+        assert (view.count(Package), view.count(FormerName)) == (0, 1)
+
+
+async def test_a_package_with_only_an_expired_release_can_be_removed(hub, mara):
+    await publish(mara, "1.0.0")
+
+    def expire(tx):
+        (release,), (package,) = tx.scan(Release), tx.scan(Package)
+        tx.delete(release)
+        tx.delete(package)
+        key = {"repository": "hexpm", "package": "acorn", "version": "1.0.0"}
+        tx.put(ExpiredRelease(**key, release=release, expired_at=release.created_at))
+        return release.outer_checksum
+
+    checksum = await hub.hub.store.transact(expire)
+    with hub.hub.store.view() as view:
+        assert list(objects.referenced_checksums(view)) == [checksum]
+    await remove_package(hub)
+    with hub.hub.store.view() as view:
+        assert [row.objects for row in view.scan(Removed)] == [(checksum,)]
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "is_needed"),
+    [
+        ("full", "full", False),
+        ("full", "maintainer", True),
+        ("maintainer", "maintainer", False),
+        ("maintainer", None, True),
+    ],
+)
+async def test_an_organization_is_deleted_unless_a_public_package_needs_it(
+    hub, mara, own, other, is_needed
+):
+    await hub.organization("forest", mara)
+    store, now = hub.hub.store, hub.hub.now()
+    for name, level in (("forest", own), ("mara", other))[: 2 if other else 1]:
+        owner = Owner(repository="hexpm", package="acorn", username=name, level=level)
+        await store.transact(Transaction.put, owner)
+    with pytest.raises(Invalid) if is_needed else nullcontext():
+        await store.transact(organization_removal.remove, OPERATOR, "forest", "closed", now)
+    with store.view() as view:
+        assert (view.get(Owner, "hexpm", "acorn", "forest") is not None) == is_needed
+        actions = {row.action for row in view.scan(AuditRecord)}
+        assert ("organization.delete" in actions) != is_needed
+        with nullcontext() if is_needed else pytest.raises(NotFound):
+            organization_removal.preview(view, "forest")

@@ -1,0 +1,225 @@
+"""Which backups and blobs may be deleted, and when a hub adopts an unmarked directory."""
+
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, MagicMock, Mock
+
+import pytest
+
+from hexhub.backup import InvalidBackup, catalog, directory
+from hexhub.backup.incremental import exclusion, prune
+from hexhub.backup.incremental.bucket import BlobKey
+from hexhub.backup.incremental.checksums import ChecksumSet
+from hexhub.backup.incremental.inventory import Inventory
+from hexhub.backup.ownership import BackupOwnership, NotOwner
+from hexhub.errors import Unavailable
+
+START = datetime(2026, 1, 1, tzinfo=UTC)
+A, B = b"a" * 32, b"b" * 32
+
+
+def header(cluster="ours", applied=1, *, empty=False, epoch=catalog.FIRST_EPOCH):
+    return SimpleNamespace(cluster=cluster, applied=applied, empty=empty, epoch=epoch)
+
+
+def entry(day, *, complete=True, size=1):
+    at = START + timedelta(day)
+    name = catalog.format_name(at, catalog.ARCHIVE_SUFFIX, complete=complete)
+    return catalog.Entry(at, complete, name, size)
+
+
+class Directory:
+    """A schedule that retains one backup, in a directory with these headers."""
+
+    def __init__(self, folder, monkeypatch, headers):
+        self.source, self.guard = MagicMock(), AsyncMock()
+        self.guard.rule = Mock(cluster="ours", replaced_clusters=set)
+        self.schedule = directory.DirectorySchedule(
+            every=timedelta(1), keep=1, passphrase=None, folder=folder, tables_only=False
+        )
+        self.schedule.ownership = lambda source: self.guard
+        monkeypatch.setattr(directory.BackupFolder, "read_headers", AsyncMock(return_value=headers))
+        monkeypatch.setattr(directory.backups, "outcomes", lambda view: {})
+        self.folder, self.entries = folder, list(headers)
+        for each in headers:
+            (folder / each.name).touch()
+
+    async def prune(self):
+        await self.schedule._prune(directory.BackupFolder(self.folder), self.source)
+
+    def retained_days(self):
+        return [(e.at - START).days for e in self.entries if (self.folder / e.name).exists()]
+
+
+OURS, THEIRS, EMPTY = header(), header("theirs"), header("theirs", empty=True)
+
+
+@pytest.mark.parametrize(
+    ("headers", "with_releases", "without_releases"),
+    [
+        ([OURS], True, True),
+        ([THEIRS, OURS], True, False),
+        ([OURS, THEIRS], False, False),
+        ([EMPTY], True, False),
+        ([EMPTY, OURS], True, True),
+        ([OURS, None], True, False),
+        ([None], False, False),
+    ],
+)
+async def test_adoption_of_an_unmarked_directory(
+    tmp_path, monkeypatch, headers, with_releases, without_releases
+):
+    found = {entry(day): each for day, each in enumerate(headers)} | {entry(9, size=0): None}
+    place = Directory(tmp_path, monkeypatch, found)
+    for has_releases, expected in ((True, with_releases), (False, without_releases)):
+        place.guard.rule.has_releases.return_value = has_releases
+        assert await place.schedule._is_ours(place.source) == expected, has_releases
+
+
+@pytest.mark.parametrize(
+    ("state", "is_member"), [("unclaimed", True), ("unclaimed", False), ("foreign", True)]
+)
+async def test_only_a_member_adopts_a_directory_and_only_without_an_owner(
+    tmp_path, monkeypatch, state, is_member
+):
+    place, claim = Directory(tmp_path, monkeypatch, {entry(0): OURS}), AsyncMock()
+    monkeypatch.setattr(directory.ownership, "write_claim", claim)
+    place.guard.check.return_value.state = state
+    place.guard.rule.is_member.return_value = is_member
+    await place.schedule._check_ownership(Mock(), place.source)
+    assert claim.called == (state == "unclaimed" and is_member)
+
+
+async def test_pruning_retains_the_newest_complete_backup_and_the_one_just_made(
+    tmp_path, monkeypatch
+):
+    headers = {
+        entry(0): header(applied=2),
+        entry(1): header(applied=3),
+        entry(2, complete=False): header(applied=4),
+        entry(3, complete=False): header(applied=5),
+        entry(4): header(applied=1),  # after a rollback under an older release
+    }
+    place = Directory(tmp_path, monkeypatch, headers)
+    place.schedule.last = entry(4).at + timedelta(microseconds=1)
+    place.guard.require_owner.side_effect = NotOwner("claimed during the backup")
+    with pytest.raises(NotOwner):
+        await place.prune()
+    assert place.retained_days() == [0, 1, 2, 3, 4]
+    place.guard.require_owner.side_effect = None
+    await place.prune()
+    assert place.retained_days() == [1, 3, 4]
+
+
+@pytest.mark.parametrize(
+    ("first", "days"),
+    [
+        (header(empty=True), [0, 1, 2]),
+        (header(empty=True, epoch=catalog.FIRST_EPOCH + 1), [1, 0, 2]),
+        (header(), [1, 0, 2]),
+    ],
+)
+def test_the_owners_backup_is_the_newest_unless_its_hub_was_never_used(first, days):
+    headers = {entry(0): first, entry(1): THEIRS, entry(2): None}
+    assert catalog.order(headers, "ours") == list(map(entry, days))
+
+
+async def test_a_former_member_claims_and_prunes_nothing():
+    guard = BackupOwnership.__new__(BackupOwnership)
+    guard.rule, guard.check = Mock(is_member=lambda: False), AsyncMock()
+    with pytest.raises(NotOwner, match="no longer a cluster member"):
+        await guard.claim(Mock(), set(), force=True)
+    with pytest.raises(NotOwner, match="no longer a cluster member"):
+        await guard.require_owner(Mock())
+
+
+async def test_pruning_distrusts_a_listing_without_the_new_backup():
+    bucket = AsyncMock(entries=AsyncMock(return_value=[]))
+    with pytest.raises(InvalidBackup, match="listing is unreliable"):
+        await prune.prune(bucket, Mock(), Inventory(), "newest", 7)
+
+
+async def test_a_lease_is_not_confirmed_after_a_takeover_or_a_long_check(monkeypatch):
+    ownership = AsyncMock()
+    lease = exclusion.Lease(Mock(), Mock(), ownership, "ours", "token", None)
+    lease.renew = AsyncMock()
+    for owner, seconds, error in (("theirs", 60, NotOwner), ("ours", 0, Unavailable)):
+        ownership.require_owner.return_value = owner
+        monkeypatch.setattr(exclusion, "RENEW_S", seconds)
+        with pytest.raises(error):
+            async with lease.confirmed():
+                pytest.fail("the block must not run")
+
+
+class Bucket:
+    """Stores keys and tombstones. A deletion is unconfirmed unless `confirms`."""
+
+    def __init__(self, *keys):
+        self.keys, self.tombstones, self.confirms = set(keys), {}, True
+
+    async def blob_keys(self):
+        for key in self.keys:
+            yield key
+
+    async def read_tombstones(self):
+        return {key for keys in self.tombstones.values() for key in keys}
+
+    async def write_tombstone(self, name, keys):
+        self.tombstones[name] = keys
+
+    async def delete_tombstone(self, name):
+        del self.tombstones[name]
+
+    def at_generation(self, generation):
+        async def upload(spooled):
+            self.keys.add(BlobKey(spooled.checksum, generation))
+
+        async def delete_blob(checksum):
+            assert BlobKey(checksum, generation) in await self.read_tombstones()
+            if self.confirms:
+                self.keys.remove(BlobKey(checksum, generation))
+            return self.confirms
+
+        return Mock(upload=upload, delete_blob=delete_blob)
+
+
+async def load(bucket):
+    inventory = Inventory()
+    await inventory.load(bucket)
+    return inventory
+
+
+async def unused(inventory, *needed):
+    checksums = ChecksumSet()
+    for each in needed:
+        checksums.add(each)
+    return set(await inventory.unused(checksums))
+
+
+async def test_every_generation_of_a_needed_blob_is_retained():
+    inventory = await load(Bucket(BlobKey(A, 0), BlobKey(A, 1), BlobKey(B, 1)))
+    assert (A in inventory, B in inventory) == (True, False)
+    assert await unused(inventory, A) == {BlobKey(B, 1)}
+    assert await unused(inventory, B) == {BlobKey(A, 0), BlobKey(A, 1)}
+
+
+@pytest.mark.parametrize("confirms", [True, False])
+async def test_a_key_is_used_again_only_after_a_confirmed_deletion(confirms):
+    bucket = Bucket(BlobKey(A, 0))
+    inventory, bucket.confirms = await load(bucket), confirms
+    await inventory.delete(bucket, MagicMock(), [BlobKey(A, 0)])
+    assert await unused(inventory) == set()
+    assert bool(bucket.tombstones) != confirms
+    for each in (inventory, await load(bucket)):
+        assert A not in each
+        await each.upload(bucket, Mock(checksum=A))
+        assert A in each
+        assert max(bucket.keys) == BlobKey(A, 0 if confirms else 1)
+
+
+async def test_a_failed_deletion_is_repeated_by_the_next_pruning():
+    bucket = Bucket(BlobKey(A, 0))
+    inventory = await load(bucket)
+    with pytest.raises(NotOwner):
+        await inventory.delete(bucket, Mock(confirmed=Mock(side_effect=NotOwner)), [BlobKey(A, 0)])
+    assert await unused(inventory) == {BlobKey(A, 0)}
