@@ -113,6 +113,7 @@ NOT_CHANGES = {
     "cached_files.record_removals": "the mirror's own work",
     "cached_files.record_uses": "a count",
     "cached_files.write": "the mirror's own work",
+    "copied_hubs.record_copy": "follows from a restore or recovery",
     "deliveries.delete_old": "old rows",
     "device_codes.deny": "a step of signing in",
     "device_codes.poll": "a step of signing in",
