@@ -1,7 +1,6 @@
 """Describes audit records for a package's activity tab.
 
-Release events are visible to anyone who can see the package, since the version list reveals them
-anyway. Other events, key names and IP addresses are visible only to its owners.
+Key names and IP addresses are visible only to its owners.
 """
 
 from __future__ import annotations
@@ -10,19 +9,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from hexhub.domain.core import events
-from hexhub.schema import AuditRecord, Package
+from hexhub.schema import AuditRecord
 from hexhub.sites.web.common import audit_values
-
-FOR_READERS = frozenset(
-    (
-        "release.publish",
-        "release.revert",
-        "release.retire",
-        "release.unretire",
-        "docs.publish",
-        "docs.revert",
-    )
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,13 +24,6 @@ class Activity:
     key: str
     ip: str
     moment: str
-
-
-def is_for_readers(record: AuditRecord, package: Package) -> bool:
-    """Whether non-owners may see the record. Events from a previous repository stay hidden."""
-    of = record.params.get("package")
-    there = of.get("repository") if isinstance(of, dict) else None
-    return record.action in FOR_READERS and there == package.repository
 
 
 def describe_record(record: AuditRecord, *, to_managers: bool) -> Activity:

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import approvals_eligibility, permissions
-from hexhub.domain.catalog import downloads, owners, publishing_rules
+from hexhub.domain.catalog import downloads, owners, package_history, publishing_rules
 from hexhub.domain.core import audit, provenance
 from hexhub.domain.publishing import secret_scans
 from hexhub.domain.publishing.releases import REASONS
@@ -160,7 +160,7 @@ async def _activity(
     package, manages = found.package, values["may_manage"]
 
     def wanted(record: AuditRecord) -> bool:
-        return manages or package_activity.is_for_readers(record, package)
+        return manages or package_history.is_for_readers(record, package)
 
     def read(view: View) -> history.History:
         return history.read(call, lambda page: audit.of_package(view, package, page, wanted))

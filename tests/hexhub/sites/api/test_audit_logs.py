@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import package_moves
 from tests.hexhub.hubs import AGENT, Person, TestHub
 from tests.support.packages import tarball
 
@@ -55,6 +57,22 @@ async def test_the_log_of_a_public_package_is_public(hub: TestHub, mara: Person)
     ]
     assert entries[1]["params"]["user"]["username"] == "olaf"
     assert entries[1]["params"]["level"] == "maintainer"
+
+
+async def test_publishers_and_private_history_are_for_owners(hub: TestHub, mara: Person) -> None:
+    await hub.organization("forest", mara)
+    await mara.publish(acorn("0.9.0"), repository="forest")
+    store, now = hub.hub.store, hub.hub.now
+    await store.transact(package_moves.move, OPERATOR, "forest", "acorn", "hexpm", now())
+    await mara.publish(acorn())
+    publisher = {"issuer": "github", "claims": {"repository": "forest/internal"}}
+    assert (await mara.post("/api/packages/acorn/publishers", publisher)).status == 201
+
+    path = "/api/packages/acorn/audit-logs"
+    for reader in (hub.nobody, await hub.user("olaf")):
+        assert await actions(reader, path) == ["release.publish"]
+        assert await actions(reader, f"{path}?page={10**30}") == []
+    assert {"publisher.add", "package.move"} < set(await actions(mara, path))
 
 
 async def test_a_later_package_of_the_same_name_has_a_log_of_its_own(
