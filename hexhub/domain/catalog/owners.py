@@ -129,7 +129,8 @@ def _notify(
         "username": owner.username,
         "organization": "" if owner.repository == PUBLIC else owner.repository,
     }
-    mail_queue.queue_for_users(tx, usernames, template, values, now)
+    recipients = packages.reachable(tx, owner.repository, usernames)
+    mail_queue.queue_for_users(tx, recipients, template, values, now)
 
 
 def _audit(

@@ -14,7 +14,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import NotFound
 from hexhub.formats import version
-from hexhub.schema import PUBLIC, Membership, Organization, Owner, Package, Release
+from hexhub.schema import PUBLIC, Membership, Organization, Owner, Package, Release, User
 
 RECENT_MAX = 100
 """The number of releases inspected to find a package's publishers."""
@@ -52,17 +52,38 @@ def releases(view: View, package: Package) -> list[Release]:
     return sorted(found, key=lambda release: version.sort_key(release.version), reverse=True)
 
 
+def reachable(view: View, repository: str, names: Iterable[str]) -> list[str]:
+    """Select the users and organizations that may receive email about a repository's packages.
+
+    A user who leaves an SSO group remains an owner during the grace period, but has no access.
+    Suspended users are left out too, so that the caller falls back to other recipients.
+    """
+
+    def is_reachable(name: str) -> bool:
+        user = view.get(User, name)
+        if user is not None and user.disabled:
+            return False
+        return repository in (PUBLIC, name) or view.get(Membership, repository, name) is not None
+
+    return [name for name in names if is_reachable(name)]
+
+
+def reachable_owners(view: View, repository: str, name: str) -> list[str]:
+    """Return the owners who may receive email about a package."""
+    return reachable(view, repository, [row.username for row in view.scan(Owner, repository, name)])
+
+
 def notification_recipients(view: View, package: Package) -> list[str]:
     """Return the users and organizations to notify about a package.
 
     These are its owners or, for a private package without owners, the members who published it.
     """
-    owners = [row.username for row in view.scan(Owner, package.repository, package.name)]
+    owners = reachable_owners(view, package.repository, package.name)
     if owners or package.repository == PUBLIC:
         return owners
     rows = islice(view.scan(Release, package.repository, package.name, reverse=True), RECENT_MAX)
     publishers = dict.fromkeys(row.publisher for row in rows if row.publisher)
-    return [name for name in publishers if view.get(Membership, package.repository, name)]
+    return reachable(view, package.repository, publishers)
 
 
 def latest(releases_: Iterable[Release]) -> Release | None:

@@ -29,7 +29,6 @@ from hexhub.formats.version import is_stable, sort_key
 from hexhub.schema import (
     PUBLIC,
     ExpiredRelease,
-    Owner,
     Package,
     Release,
     Removed,
@@ -307,7 +306,7 @@ def record_run(
     if not count:
         return
     more = count - len(listed)
-    owners = [owner.username for owner in tx.scan(Owner, row.repository, row.package)]
+    owners = packages.reachable_owners(tx, row.repository, row.package)
     values = {
         "repository": row.repository,
         "count": str(count),

@@ -551,4 +551,5 @@ def _notify_submitter(
     tx: Transaction, row: StagedRelease, template: str, reason: str, now: datetime
 ) -> None:
     if (name := submitter(row)) is not None:
-        mail_queue.queue_for_users(tx, [name], template, _values(row, reason), now)
+        recipients = packages.reachable(tx, row.repository, [name])
+        mail_queue.queue_for_users(tx, recipients, template, _values(row, reason), now)

@@ -11,9 +11,10 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, audit_params, mail_queue
 from hexhub.domain.core.audit import Origin
-from hexhub.schema import PUBLIC, Owner, Package, Release, SecretFinding, SecretScan
+from hexhub.schema import PUBLIC, Package, Release, SecretFinding, SecretScan
 
 LISTED_MAX = 3
 SHOWN_LENGTH_MAX = 120
@@ -78,7 +79,7 @@ def publish(
     params = audit_params.release(package, release) | {"found": len(row.found)}
     # Not in the package's audit log, which anyone can read for a public package.
     audit.record(tx, origin, "release.secrets", params, now, organization=organization)
-    owners = [owner.username for owner in tx.scan(Owner, package.repository, package.name)]
+    owners = packages.reachable_owners(tx, package.repository, package.name)
     values = {
         "package": package.name,
         "version": release.version,

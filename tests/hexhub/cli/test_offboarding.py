@@ -20,6 +20,8 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
+from tests.hexhub.sites.api.test_secret_scan import WITH_SECRET
+from tests.support.packages import tarball
 
 ORG = "/api/orgs/acme"
 PASSWORD = "a good password"
@@ -29,7 +31,7 @@ INVITED = {"email": "home@example.net", "role": "admin"}
 @pytest.fixture
 async def node(tmp_path):
     """A hub where vera, an administrator of acme, has created one grant of each kind."""
-    async with operated(tmp_path, hexhub_hook_hosts="127.0.0.1") as node:
+    async with operated(tmp_path, hexhub_hook_hosts="127.0.0.1", secret_scan="warn") as node:
         hub = node.hub
         node.mara = await hub.user("mara", admin=True, password=PASSWORD)
         vera = await hub.user("vera")
@@ -243,3 +245,29 @@ async def test_removing_a_non_member_reports_that_nothing_changed(node):
         assert output.code == 0
         assert output.out.startswith("No member was removed")
         assert reason in output.out
+
+
+@pytest.mark.parametrize("departure", ["group", "suspension"])
+async def test_email_about_a_private_package_bypasses_a_departed_owner(node, departure):
+    hub, core = node.hub.hub, "/api/repos/acme/packages/core"
+    await node.hub.user("olaf")
+    await operate(node, group_roles.put, "staff", "acme", "write")
+    await hub.store.transact(group_roles.apply, "olaf", ["staff"], group_roles.OIDC, hub.now())
+    await node.mara.publish(package("core"), repository="acme")
+    assert (await node.mara.put(f"{core}/owners/olaf", {})).status == 204
+    if departure == "group":
+        await hub.store.transact(group_roles.apply, "olaf", [], group_roles.OIDC, hub.now())
+    else:
+        await operate(node, suspension.suspend, "olaf")
+    before = rows(node, Mail)
+
+    await node.mara.publish(tarball("core", "1.1.0", WITH_SECRET), repository="acme")
+    await node.mara.put(f"{core}/owners/vera", {})
+
+    sent = {(row.username, row.template) for row in rows(node, Mail) if row not in before}
+    assert sent == {
+        ("mara", "release_published"),
+        ("mara", "secrets_found"),
+        ("vera", "secrets_found"),
+        ("vera", "owner_added"),
+    }
