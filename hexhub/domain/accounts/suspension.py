@@ -19,7 +19,7 @@ def suspend(tx: Transaction, origin: Origin, username: str, now: datetime) -> Us
     if ADMINISTRATOR in suspension_state.sources(tx, user):
         raise Invalid({"username": "is already disabled or suspended"})
     if users.is_last_administrator(tx, user):
-        raise Invalid({"username": "cannot suspend the last administrator"})
+        raise Invalid({"username": users.LAST_ADMINISTRATOR.format("suspend")})
     return add(tx, origin, user.username, ADMINISTRATOR, now)
 
 

@@ -34,6 +34,7 @@ from hexhub.schema import (
 
 CONFIRM = "confirm"
 """The purpose of a link that reauthenticates a signed-in user."""
+LAST_ADMINISTRATOR = "cannot {} the last administrator: create or promote another one first"
 
 
 def find(view: View, username: str) -> User:
@@ -148,7 +149,7 @@ def set_admin(tx: Transaction, origin: Origin, username: str, admin: bool, now: 
     if not admin and by_group and memberships.manual_role(tx, HUB, before.username) is None:
         raise Invalid({"admin": "comes from a group; change it at the identity provider"})
     if not admin and not by_group and is_last_administrator(tx, before):
-        raise Invalid({"admin": "cannot remove the last administrator"})
+        raise Invalid({"admin": LAST_ADMINISTRATOR.format("remove")})
     memberships.set_manual_role(tx, HUB, before.username, "admin" if admin else None)
     user = _change(tx, before.username, now)
     if not user.admin:
@@ -162,7 +163,7 @@ def disable(tx: Transaction, origin: Origin, username: str, now: datetime) -> Us
     """Disable an account and revoke its credentials in the same transaction."""
     user = find(tx, username)
     if is_last_administrator(tx, user):
-        raise Invalid({"username": "cannot disable the last administrator"})
+        raise Invalid({"username": LAST_ADMINISTRATOR.format("disable")})
     _revoke_credentials(tx, user.username, now)
     sources = suspension_state.sources(tx, user) | {suspension_state.ADMINISTRATOR}
     user = _set_suspension(tx, origin, user, sources, now)

@@ -16,10 +16,10 @@ STOLEN = "the attacker's password"
 async def test_account_recovery_locks_out_the_attacker(tmp_path):
     async with operated(tmp_path) as node:
         hub = node.hub
-        key = await hub.user("olaf", password=STOLEN)
+        key = await hub.user("olaf", password=STOLEN, admin=True)
         await second_factor(hub, "olaf")
         link = ""
-        for command in re.findall(r"^ +(?:.+\| )?hexhub (.+)$", PAGE.read_text(), re.MULTILINE):
+        for command in re.findall(r"^ *(?:.+\| )?hexhub (.+)$", PAGE.read_text(), re.MULTILINE):
             output = await node(*command.replace("NAME", "olaf").split(), stdin="a random password")
             assert output.code == 0, output
             link = output.out.strip().removeprefix(hub.hub.url)
