@@ -25,6 +25,7 @@ from hexhub.schema import (
     Package,
     Permission,
     Publisher,
+    Session,
     Token,
     User,
 )
@@ -329,14 +330,23 @@ def _job_publishes(view: View, actor: Actor, repository: str, package: str) -> b
     )
 
 
-def _require_unrevoked(view: View, actor: Actor) -> None:
-    """Raise 401 if the key was revoked, or its user suspended, during the request."""
+def _require_unrevoked(view: View, actor: Actor, package: str) -> None:
+    """Raise 401 if the credential lost its access to `repository/name` during the request."""
     if actor.credential is None:
         return
     key = effective_credentials.get_key(view, actor.key_lookup) if actor.key_lookup else None
     user = view.get(User, actor.user.username) if actor.user else None
     if (key and key.revoked(key.updated_at)) or (actor.user and (user is None or user.disabled)):
         raise Unauthenticated(REVOKED_KEY)
+    if actor.token and actor.token.session and view.get(Session, actor.token.session) is None:
+        raise Unauthenticated(REVOKED_KEY)
+    presented = actor.key or actor.exchanged_key
+    if key and presented and _writes(presented, package) and not _writes(key, package):
+        raise Unauthenticated(NOT_AUTHORIZED)
+
+
+def _writes(key: Key, package: str) -> bool:
+    return _carries(key, "api", "write") or _carries(key, "package", package)
 
 
 def _owns(view: View, actor: Actor, owner: Owner, level: str, role: str) -> bool:
@@ -351,7 +361,7 @@ def require_owner(view: View, actor: Actor, repository: str, package: str, level
 
     This is the *package-owner* rule. A new package requires permission to create it.
     """
-    _require_unrevoked(view, actor)
+    _require_unrevoked(view, actor, f"{repository}/{package}")
     if repository != PUBLIC:
         require_access(view, actor, repository)
     if actor.is_job or view.get(Package, repository, package) is not None:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import msgspec
 import pytest
 
-from hexhub.domain.accounts import permissions, suspension
-from hexhub.domain.auth import job_keys, principals
+from hexhub.domain.accounts import permissions, sessions, suspension
+from hexhub.domain.auth import job_keys, keys, principals
 from hexhub.domain.lifecycle import access_review, package_moves
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.errors import Forbidden, Unauthenticated
@@ -195,6 +197,24 @@ async def test_access_lost_during_an_upload_is_noticed_before_the_commit(hub, ma
     await operate(hub, suspension.suspend, "vera")
     with pytest.raises(Unauthenticated):
         await commit(vera)
+
+
+async def test_a_narrowed_key_or_ended_session_cannot_finish_an_upload(hub, mara, published):
+    key = principal(hub, await hub.key("mara", "api", "repositories"))
+    await second_factor(hub, "mara")
+    await let_in(hub, "mara", "api:write")
+    with hub.hub.store.view() as view:
+        client = principals.of_token(view, next(view.scan(Token)), hub.hub.now())
+    commit = partial(hub.hub.store.transact, permissions.require_owner)
+
+    for actor, change in (
+        (key, (keys.withdraw, "user:mara", key.key.name, {"domain": "api"})),
+        (client, (sessions.sign_out, "mara")),
+    ):
+        await commit(actor, "hexpm", "acorn", "maintainer")
+        await operate(hub, *change)
+        with pytest.raises(Unauthenticated):
+            await commit(actor, "hexpm", "acorn", "maintainer")
 
 
 async def grantable(credential, path, headers=None):
