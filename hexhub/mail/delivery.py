@@ -49,6 +49,11 @@ class Connection:
             return Failure(f"connection failed: {_format_error(error)}")
         return None
 
+    @property
+    def is_open(self) -> bool:
+        """Whether the server is still connected."""
+        return self._client.is_connected
+
     async def send(self, message: EmailMessage, recipient: str) -> Failure | None:
         """Send a message. Return the failure, if any."""
         try:

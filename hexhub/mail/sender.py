@@ -118,7 +118,7 @@ class Sender:
             sent += await self._send_all(keys)
 
     async def _send_all(self, keys: list[mail_queue.MailKey]) -> int:
-        """Send a batch over one connection. A connection error fails every message."""
+        """Send a batch over one connection. A failure to connect fails every message."""
         assert self._server is not None
         host = urlsplit(self._url).hostname or "localhost"
         # Without a public hostname, aiosmtplib falls back to the machine's name.
@@ -139,6 +139,8 @@ class Sender:
                     _log().warning(
                         "email delivery failed", template=mail.template, reason=failure.text
                     )
+                if broken is None and not connection.is_open:
+                    break  # the other messages get a new connection, and lose no attempt
         finally:
             await connection.close()
         return sent

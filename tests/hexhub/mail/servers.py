@@ -23,6 +23,8 @@ class Mailbox:
     recipients: list[list[str]] = field(default_factory=list)
     answer: str = "250 taken"
     refuse: str | None = None
+    disconnect_at: str | None = None
+    """A recipient for which the server closes the connection."""
     port: int = 0
     secured: list[bool] = field(default_factory=list)
     """Whether each mail came over TLS."""
@@ -34,6 +36,8 @@ class Mailbox:
     async def handle_RCPT(
         self, server: Any, session: Any, envelope: Any, address: str, options: list[str]
     ) -> str:
+        if address == self.disconnect_at:
+            server.transport.close()
         if self.refuse:
             return self.refuse
         envelope.rcpt_tos.append(address)

@@ -106,6 +106,14 @@ async def test_a_mail_waits_for_a_server_that_is_busy_and_is_sent_once(
     assert waiting(hub) == []
 
 
+async def test_a_dropped_connection_fails_only_one_email(hub: TestHub, mailbox: Mailbox) -> None:
+    mailbox.disconnect_at = "anna@example.org"
+    await queue(hub, "anna@example.org")
+    await queue(hub, "mara@example.org")
+    assert await hub.hub.sender.send_due() == 1
+    assert [mail.to for mail in waiting(hub)] == ["anna@example.org"]
+
+
 async def test_pauses_between_tries_grow(hub: TestHub, mailbox: Mailbox) -> None:
     await queue(hub, "mara@example.org")
     mailbox.answer = "451 later"
