@@ -195,6 +195,14 @@ def set_role(
     return changed
 
 
+def role_retained(member: Membership) -> str:
+    """Explain why `set_role` returned a higher role than the requested one."""
+    return (
+        f"Changed the manual role, but {member.username} still has the {member.role} role through "
+        "an SSO group. Remove the user from that group at the identity provider."
+    )
+
+
 def _admin_by_group(view: View, member: Membership) -> bool:
     row = view.get(GroupRole, member.organization, member.username)
     return row is not None and row.role == "admin"

@@ -232,6 +232,18 @@ async def test_a_removal_that_leaves_access_is_not_confirmed(node):
     assert (response.status, "still a member" in response.headers["x-hex-message"]) == (204, True)
 
 
+async def test_a_demotion_that_a_group_overrides_is_not_confirmed(node):
+    hub = node.hub.hub
+    await operate(node, group_roles.put, "staff", "acme", "admin")
+    await hub.store.transact(group_roles.apply, "vera", ["staff"], group_roles.OIDC, hub.now())
+    browser = Browser(node.hub)
+    await browser.sign_in("mara", PASSWORD)
+    csrf = (await browser.get("/admin/users")).form("/admin/users/new").fields["csrf"]
+    for path in ("/orgs/acme/members/vera", "/admin/organizations/acme/members"):
+        page = await browser.post(path, {"csrf": csrf, "who": "vera", "role": "read"})
+        assert "still has the admin role" in page.text
+
+
 async def test_removing_a_non_member_reports_that_nothing_changed(node):
     await node.hub.user("olaf")
     await operate(node, pending_members.add_pending, "acme", "nina", "read")

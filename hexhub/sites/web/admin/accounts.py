@@ -208,7 +208,9 @@ async def put_member(call: Call) -> StreamResponse:
             if report.not_removed:
                 return _render_organizations(call, wrong=report.not_removed)
         elif there:
-            await store.revoke(organizations.set_role, origin, name, who, role, now)
+            member = await store.revoke(organizations.set_role, origin, name, who, role, now)
+            if member.role != role:
+                return _render_organizations(call, wrong=organizations.role_retained(member))
         else:
             await store.transact(organizations.add_member, origin, name, who, role, now)
     except Invalid as error:

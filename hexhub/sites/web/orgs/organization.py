@@ -267,7 +267,11 @@ async def change_member(call: Call) -> StreamResponse:
     left: list[str] = []
     try:
         if role:
-            await revoke(organizations.set_role, call.origin, found.name, who, role, call.now)
+            member = await revoke(
+                organizations.set_role, call.origin, found.name, who, role, call.now
+            )
+            if member.role != role:
+                return await _page(call, tab="members", wrong=organizations.role_retained(member))
         else:
             report = await revoke(
                 organizations.remove_member, call.origin, found.name, who, call.now
