@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from cluster import NotJoined, membership, roles
+from cluster import NotJoined, SchemaTooNew, configuration, membership, roles
 from cluster.configuration import (
     ADD,
     ADD_REPLICA,
@@ -220,3 +220,26 @@ def test_the_changes_that_a_configuration_allows():
         names = ("a", "replica", "expired", "removed", "new")
         found = [n for n in names if CONFIGURATION.allows(MemberChange(kind, f"1/{n}", "", 0))]
         assert found == expected.split(), kind
+
+
+async def test_a_removal_covers_an_expired_replica_with_the_same_name(leader, raft):
+    raft.configuration = CONFIGURATION.apply(MemberChange(EXPIRE, "0/b", "", 0))
+    raft.accepts = False
+    assert isinstance(await leader._remove(raft, Remove("b"), hello("1/c")), No)
+    raft.accepts = True
+    assert await leader._remove(raft, Remove("b"), hello("1/c")) == Done()
+    assert raft.changes == [(REMOVE, "0/b"), (REMOVE, "0/b"), (REMOVE, "1/b")]
+
+
+async def test_a_change_during_the_lookup_is_not_reported_as_done(leader, raft):
+    def call(work):
+        raft.configuration = CONFIGURATION.apply(MemberChange(ADD, "1/new", "", 0))
+        work()
+
+    raft.call = call
+    assert await leader._remove(raft, Remove("new")) == CHANGE_IN_PROGRESS
+
+
+def test_an_unknown_kind_of_change_stops_the_member():
+    with pytest.raises(SchemaTooNew):
+        configuration.decode(configuration.encode(MemberChange("future", "1/a", "", 0)))

@@ -1,5 +1,6 @@
 """Which backups and blobs may be deleted, and when a hub adopts an unmarked directory."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, MagicMock, Mock
@@ -223,3 +224,25 @@ async def test_a_failed_deletion_is_repeated_by_the_next_pruning():
     with pytest.raises(NotOwner):
         await inventory.delete(bucket, Mock(confirmed=Mock(side_effect=NotOwner)), [BlobKey(A, 0)])
     assert await unused(inventory) == {BlobKey(A, 0)}
+
+
+async def test_a_destination_without_its_marker_or_a_refused_claim_changes_nothing(monkeypatch):
+    guard = BackupOwnership.__new__(BackupOwnership)
+    guard.rule, guard.require_usable = AsyncMock(is_member=lambda: True), Mock()
+    guard.check = AsyncMock(return_value=Mock(owner=None))
+    with pytest.raises(NotOwner, match="lost the ownership marker"):
+        await guard.require_owner(Mock())
+    monkeypatch.setattr(directory.ownership, "require_claimable", Mock(side_effect=NotOwner))
+    with pytest.raises(NotOwner):
+        await guard.claim(Mock(), set(), force=False)
+    assert not guard.rule.claim.called
+
+
+async def test_the_lease_is_renewed_while_it_is_held_and_then_released(monkeypatch):
+    monkeypatch.setattr(exclusion, "RENEW_S", 0)
+    renewed, source = asyncio.Event(), Mock()
+    monkeypatch.setattr(exclusion.Lease, "renew", AsyncMock(side_effect=renewed.set))
+    transact = source.node.store.transact = AsyncMock()
+    async with asyncio.timeout(60), exclusion.hold(Mock(), source, AsyncMock()) as lease:
+        await renewed.wait()
+    transact.assert_awaited_with(exclusion.backups.renew_lease, lease.token, None)

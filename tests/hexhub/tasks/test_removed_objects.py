@@ -182,3 +182,14 @@ def test_removals_moves_and_snapshots_wake_the_task():
         task = Eraser(Mock(subscribe=listeners.append), Mock()).task()
         listeners[0](Change(1, keys))
         assert task.wake.is_set() == wakes
+
+
+async def test_a_later_removal_updates_the_saved_position(hub, mara, tmp_path):
+    store, storage, path = hub.hub.store, hub.hub.storage, tmp_path / "erased"
+    eraser = Eraser(store, storage, path=path)
+    await eraser.erase_removed()
+    assert path.exists()
+    await published(hub, mara)
+    await remove(hub)
+    assert await eraser.erase_removed() == 1
+    assert await Eraser(store, storage, path=path).erase_removed() == 0

@@ -12,15 +12,18 @@ from hexhub.domain.catalog import resolver
 from hexhub.domain.core import budget, mail_queue
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR, Origin
-from hexhub.domain.lifecycle import retention, retention_runs
+from hexhub.domain.lifecycle import removals, retention, retention_runs
 from hexhub.domain.operations import batches
 from hexhub.domain.rules import release_rules
 from hexhub.formats.version import Version, latest
 from hexhub.node import background_tasks
 from hexhub.schema import (
+    AuditRecord,
     ExpiredRelease,
     Job,
     Package,
+    ProjectLock,
+    Quota,
     Release,
     Requirement,
     Retirement,
@@ -290,3 +293,51 @@ async def test_the_node_runs_a_policy_once_it_is_due(hub, acme, tmp_path):
     hub.clock.ahead = timedelta(days=2)
     await hub.hub.tasks.run_once(task)
     assert acme.versions("core") == {"2.0.0"}
+
+
+async def test_an_expiry_is_accounted_for_and_restorable_for_a_week(hub, acme):
+    await acme.add("core", ["1.0.0", "2.0.0"])
+    now, size = hub.hub.now(), acme.template.size
+    await acme.write([Quota(repository="acme", used_bytes=3 * size, updated_at=now)])
+    assert await acme.run() == {"core": ["1.0.0"]}
+    with acme.store.view() as view:
+        assert view.get(Quota, "acme").used_bytes == 2 * size
+        assert view.get(Package, "acme", "core").updated_at >= now
+        assert "release.expire" in {row.action for row in view.scan(AuditRecord)}
+    for days, purged in ((6, 0), (8, 1)):
+        assert await retention_task.purge(acme.store, now + timedelta(days)) == purged
+
+
+async def test_only_requirements_of_other_packages_on_this_one_protect_a_release(acme):
+    await acme.add("core", ["1.0.0", "1.1.0", "1.2.0"])
+    await acme.add("core", ["2.0.0"], {"core": "1.0.0"})
+    await acme.add("web", ["1.0.0"], {"core": "1.2.0", "seed": "1.1.0"})
+    assert await acme.run() == {"core": ["1.1.0", "1.0.0"]}
+
+
+@pytest.mark.parametrize("is_replaced", [True, False])
+async def test_leftover_rows_of_a_lock_file_protect_nothing(acme, is_replaced):
+    await acme.add("core", ["1.0.0", "2.0.0"])
+    await acme.admin.put("/api/orgs/acme/projects/shop/lock", data=lock_file("1.0.0"))
+    assert await acme.run() == {}
+
+    def drop_lock(tx):
+        (lock,) = tx.scan(ProjectLock)
+        tx.put(replace(lock, upload="newer")) if is_replaced else tx.delete(lock)
+
+    await acme.store.transact(drop_lock)
+    assert await acme.run() == {"core": ["1.0.0"]}
+
+
+@pytest.mark.parametrize("version", ["1.0.0", None])
+async def test_a_run_skips_what_was_removed_since_its_preview(hub, acme, version):
+    await acme.add("core", ["1.0.0", "2.0.0"])
+    policy, now = await rules(hub, keep=1, only="all"), hub.hub.now()
+    remove = (removals.remove_release, OPERATOR, "acme", "core", version)
+    await acme.store.transact(
+        *(remove if version else (removals.remove_package, *remove[1:4])), "leak", now
+    )
+    run = retention_runs.RetentionRun(policy=policy, packages=(("core", ("1.0.0",)),))
+    await hub.hub.jobs.operations.run(retention_runs.start, OPERATOR, run, now)
+    with acme.store.view() as view:
+        assert retention.restorable(view, "acme") == []

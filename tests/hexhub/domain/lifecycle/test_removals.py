@@ -205,3 +205,18 @@ async def test_an_organization_is_deleted_unless_a_public_package_needs_it(
         assert ("organization.delete" in actions) != is_needed
         with nullcontext() if is_needed else pytest.raises(NotFound):
             organization_removal.preview(view, "forest")
+
+
+async def test_the_first_batch_reserves_the_name_and_ends_public_ownership(hub, mara, monkeypatch):
+    monkeypatch.setattr("hexhub.domain.core.budget.BATCH_SIZE", 1)
+    await hub.organization("forest", mara)
+    await publish(mara, "1.0.0")
+    await mara.put("/api/packages/acorn/owners/forest", {"level": "full"})
+    for version in ("1.0.0", "1.1.0"):
+        await publish(mara, version, "forest")
+    store, now = hub.hub.store, hub.hub.now()
+    started = await store.transact(organization_removal.remove, OPERATOR, "forest", "closed", now)
+    assert started.job is not None
+    with store.view() as view:
+        assert [row.username for row in view.scan(Owner, "hexpm")] == ["mara"]
+        assert view.get(Removed, "forest", "acorn", "") is not None
