@@ -8,6 +8,8 @@ import re
 import secrets
 import shutil
 import subprocess
+import sys
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -67,6 +69,7 @@ def install(
     _check_settings(settings)
     try:
         account = _create_user()
+        _check_program(account, program)
         if not settings_files_of(systemd.read_service().launch):
             _write_settings(account, settings)
         config = load_launch(systemd.read_service().launch)
@@ -86,7 +89,8 @@ def install(
     _run("systemctl", "enable", "hexhub")
     if not no_start:
         _run("systemctl", "restart", "hexhub")
-        _wait_until_started(installed)
+        # `installed` describes the previous process, which may have listened on another port.
+        _wait_until_started(replace(installed))
     files = [str(file) for file in config.files]
     value = {"unit": str(service_paths.UNIT), "files": files, "started": not no_start}
     text = f"Installed {value['unit']}." + ("" if no_start else " The service is running.")
@@ -134,6 +138,15 @@ def _create_user() -> node_files.Account:
     if account is None:
         raise Failed(f"the unit's user {name} does not exist: create it with useradd --system")
     return account
+
+
+def _check_program(account: node_files.Account, program: str) -> None:
+    """Raise Failed if the service cannot run this installation, as after a umask of 027."""
+    if not all(account.can("-r", Path(file)) for file in (program, __file__)):
+        raise Failed(
+            f"the service's user {account.name} cannot read this installation: run "
+            f"`chmod -R a+rX {sys.prefix}`, check its parent directories, and repeat this command"
+        )
 
 
 def _write_settings(account: node_files.Account, settings: dict[str, str]) -> None:

@@ -156,11 +156,24 @@ def test_installing_again_changes_no_setting(hub):
     assert hub.run("cat /etc/hexhub/*").stdout == before
 
 
+def test_installing_again_follows_a_changed_port(hub):
+    hub.run("echo PORT=4100 >> /etc/hexhub/hexhub.env; hexhub service install")
+    assert_serves(hub, hub.key, "localhost:4100")
+    hub.run("sed -i /^PORT=/d /etc/hexhub/hexhub.env; hexhub service install")
+
+
+def test_an_installation_that_the_service_cannot_read_is_refused(hub):
+    refused = hub.try_run("chmod 750 /opt/hexhub; hexhub service install --no-start")
+    assert (refused.code, "cannot read this installation" in refused.stderr) == (1, True)
+    hub.run(re.findall("`(.*)`", refused.stderr)[0])
+
+
 def test_other_users_cannot_read_the_settings(hub):
     nobody = "cd /; HOME=/tmp setpriv --reuid=65534 --regid=65534 --clear-groups hexhub"
     refused = hub.try_run(f"{nobody} user list")
     assert (refused.code, "sudo" in refused.stderr) == (6, True)
-    refused = hub.try_run(f"{nobody} secret rotate --to-file /etc/passwd --yes")
+    hub.run("printf %064d 0 > /tmp/new-secret; chmod 644 /tmp/new-secret")
+    refused = hub.try_run(f"{nobody} secret rotate --to-file /tmp/new-secret --yes")
     assert (refused.code, "sudo" in refused.stderr) == (6, True)
     assert "sudo" in hub.run(f"{nobody} config show").stderr
     hub.run(f"{nobody} health ready")
