@@ -150,5 +150,8 @@ def _unwrap(root: bytes, name: str, wrapped: bytes) -> bytes:
     except Malformed:
         raise CannotStart(
             "the secret does not match this data: it cannot decrypt the signing key. Set "
-            "SECRET_KEY_BASE to its original value, or restore the original `secret` file."
+            "SECRET_KEY_BASE to this hub's current root secret, or restore its `secret` file. "
+            "After `secret rotate`, that is the new secret, which a rollback of the configuration "
+            "can revert. For Helm, see "
+            "docs/operations/kubernetes.md#recover-the-root-secret-after-a-rollback."
         ) from None

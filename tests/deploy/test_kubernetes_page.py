@@ -131,6 +131,7 @@ def test_upgrade_rotation_and_rollback(operator, released_charts):
     operator.shell("".join(section("Rotate the root secret")))
     new = {"secret_key_base": (operator.folder / "root-secret").read_text()}
     assert namespace.secret("hexhub") == new != old
+    assert "hexhub-root-secret-" not in namespace.run("kubectl", "get", "secrets")
     operator.wait_for_package()
     history = json.loads(namespace.run("helm", "history", "hexhub", "--output=json"))
     assert [revision["chart"] for revision in history] == [f"hexhub-{__version__}"]

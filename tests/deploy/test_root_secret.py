@@ -12,6 +12,7 @@ import pytest
 from tests.deploy import manual
 from tests.deploy.kubelet import secret_files
 from tests.deploy.test_chart import CHART
+from tests.programs import require
 
 pytestmark = pytest.mark.release
 
@@ -36,6 +37,10 @@ class Release:
 
     def root_secret(self):
         return self.namespace.secret("hexhub").get("secret_key_base")
+
+    def snapshots(self):
+        selector = "--selector=hexhub/snapshot-of=hexhub"
+        return self.namespace.run("kubectl", "get", "secret", selector, "--output=name").split()
 
     def rotate(self):
         data = {"secret_key_base": base64.b64encode(NEW.encode()).decode()}
@@ -106,6 +111,22 @@ def test_an_upgrade_from_a_release_keeps_the_secret_and_restarts_pods(
     release.upgrade(*reuse)
     release.helm("rollback", "2", code=0 if client_side else 1)  # Helm 3 pins the Secret
     assert release.root_secret() == NEW
+
+
+def test_a_rotated_secret_outlives_a_rollback_to_an_older_chart(release, released_charts):
+    require("jq")
+    release.helm("install", released_charts["0.3.0"])
+    retired = release.root_secret()
+    release.rotate()
+    release.upgrade("--reuse-values")
+    release.helm("rollback", "1")
+    assert release.root_secret() == retired
+    heading = "Recover the root secret after a rollback"
+    (recover,) = manual.blocks("operations/kubernetes.md", heading)
+    release.namespace.run("bash", "-eo", "pipefail", "-c", recover)
+    assert release.mounted_secret() == NEW
+    release.upgrade("--reuse-values")
+    assert len(release.snapshots()) == 1
 
 
 @pytest.mark.parametrize("patching", ["default", "client side"])
@@ -276,7 +297,7 @@ def test_the_fallback_copy_follows_the_root_secret(release):
     release.rotate()
     release.upgrade("--reset-values")
     assert release.namespace.secret(FALLBACK) == {"secret_key_base": NEW}
-    assert release.pod() == pod
+    assert (release.pod(), release.snapshots()) == (pod, [])
     release.helm("uninstall")
     assert (release.root_secret(), release.namespace.secret(FALLBACK)) == (NEW, {})
 
