@@ -211,10 +211,11 @@ async def test_the_first_batch_reserves_the_name_and_ends_public_ownership(hub, 
     monkeypatch.setattr("hexhub.domain.core.budget.BATCH_SIZE", 1)
     await hub.organization("forest", mara)
     await publish(mara, "1.0.0")
-    await mara.put("/api/packages/acorn/owners/forest", {"level": "full"})
     for version in ("1.0.0", "1.1.0"):
         await publish(mara, version, "forest")
     store, now = hub.hub.store, hub.hub.now()
+    owner = Owner(repository="hexpm", package="acorn", username="forest")
+    await store.transact(Transaction.put, owner)
     started = await store.transact(organization_removal.remove, OPERATOR, "forest", "closed", now)
     assert started.job is not None
     with store.view() as view:

@@ -1,11 +1,15 @@
 """A removal leaves none of a release's content behind, and notifies the responsible users."""
 
+from unittest.mock import Mock
+
 import pytest
+from msgspec.structs import replace
 
 from hexhub import schema as s
+from hexhub.domain.core import objects
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import organization_removal, removals
-from hexhub.errors import Invalid
+from hexhub.errors import Invalid, NotFound
 from tests.hexhub.packages import docs, package
 from tests.support.packages import docs_archive
 
@@ -85,3 +89,46 @@ async def test_organization_that_is_the_only_full_owner_is_not_deleted(hub, mara
     with pytest.raises(Invalid, match="only full owner of public packages: core"):
         await operate(hub, organization_removal.remove, "acme", "closed")
     assert len(rows(hub, s.Package)) == 2
+
+
+async def test_description_is_unchanged_if_it_comes_from_a_later_release(hub, mara):
+    for version in ("1.0.0", "1.1.0"):
+        await mara.publish(package("core", version))
+    await mara.put("/api/packages/core/owners/mara", {"level": "full"})
+    (row,) = rows(hub, s.Package)
+    edited = replace(row, meta=replace(row.meta, description="not in the audit log"))
+    await hub.hub.store.transact(lambda tx: tx.put(edited))
+    await operate(hub, removals.remove_release, "hexpm", "core", "1.0.0", "leak")
+    assert rows(hub, s.Package)[0].meta == edited.meta
+
+
+@pytest.mark.parametrize("is_being_removed", [True, False])
+async def test_a_package_is_withdrawn_once(hub, mara, monkeypatch, is_being_removed):
+    monkeypatch.setattr("hexhub.domain.core.budget.BATCH_SIZE", 1)
+    await mara.publish(package("core"), repository="acme")
+    (release,), now = rows(hub, s.Release), hub.hub.now()
+    key = {"repository": "acme", "package": "core"}
+    expired = s.ExpiredRelease(**key, version="0.9.0", release=release, expired_at=now)
+    await hub.hub.store.transact(lambda tx: tx.put(expired))
+    if is_being_removed:
+        await hub.hub.store.transact(removals.remove_package, OPERATOR, "acme", "core", "leak", now)
+        with pytest.raises(NotFound):
+            await operate(hub, removals.remove_release, "acme", "core", "0.9.0", "leak")
+    else:  # the package row decides, even if its name is reserved
+        await hub.hub.store.transact(
+            lambda tx: tx.put(s.Removed(**key, version="", reason="leak", removed_at=now))
+        )
+    await operate(hub, organization_removal.remove, "acme", "closed")
+    assert [row.action for row in rows(hub, s.AuditRecord)].count("package.remove") == 1
+    assert rows(hub, s.Package) == rows(hub, s.ExpiredRelease) == []
+
+
+async def test_objects_are_described_by_their_use(hub, mara):
+    await mara.publish(package("core"))
+    (release,) = rows(hub, s.Release)
+    assert objects.superseding(release, release).superseded == ()
+    cached = Mock(s.CachedFile, path="names")
+    assert [objects.describe(row, release.outer_checksum) for row in (release, cached)] == [
+        "hexpm/core 1.0.0 tarball",
+        "mirror names",
+    ]
