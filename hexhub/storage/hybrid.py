@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Container, Iterable
 from datetime import datetime
 
 from hexhub.errors import NotFound, StorageFull
@@ -31,15 +31,25 @@ class HybridStorage:
         """False while the cache's directory is also the local storage of a migration."""
         self._used: OrderedDict[bytes, int] = OrderedDict()
         self._size = 0
+        self._pinned: dict[bytes, int] = {}
+        """Objects that may be the only copy. They do not count toward `size_max`."""
         self._fetching: dict[bytes, asyncio.Task[None]] = {}
         self.hits = 0
         self.misses = 0
 
     async def load_cache(self) -> None:
-        """Index the objects cached by an earlier run, oldest first."""
-        there = sorted([each async for each in self._local.names()], key=lambda each: each[2])
-        for checksum, size, _ in there:
-            self._mark_used(checksum, size)
+        """Index the directory's objects, oldest first, and pin them until `unpin`.
+
+        The directory may be a local storage that was never migrated to the bucket.
+        """
+        found = sorted([each async for each in self._local.names()], key=lambda each: each[2])
+        self._pinned = {checksum: size for checksum, size, _ in found}
+
+    async def unpin(self, *, damaged: Container[bytes]) -> None:
+        """Allow the eviction of all objects but `damaged`, which a scan of the bucket reported."""
+        for checksum in [each for each in reversed(self._pinned) if each not in damaged]:
+            self._mark_used(checksum, self._pinned.pop(checksum))
+            self._used.move_to_end(checksum, last=False)
         await self._evict()
 
     @property
@@ -60,7 +70,7 @@ class HybridStorage:
     @property
     def cached_bytes(self) -> int:
         """The total size of the objects in the local cache."""
-        return self._size
+        return self._size + sum(self._pinned.values())
 
     async def put(self, spooled: Spooled) -> None:
         """Upload to the bucket, then cache the object on a best-effort basis."""
@@ -125,6 +135,9 @@ class HybridStorage:
         await self._evict()
 
     def _mark_used(self, checksum: bytes, size: int) -> None:
+        if self._pinned.pop(checksum, None) is not None:
+            self._pinned[checksum] = size
+            return
         self._size += size - self._used.pop(checksum, 0)
         self._used[checksum] = size
 

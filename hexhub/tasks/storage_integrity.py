@@ -138,7 +138,10 @@ class StorageIntegrity:
                     await _throttle(size)
             report.checked += 1
         report.checked = report.total
-        return suspects | await self._without_remote_copy(unseen)
+        suspects |= await self._without_remote_copy(unseen)
+        if isinstance(self._storage, HybridStorage):
+            await self._storage.unpin(damaged=suspects)
+        return suspects
 
     async def _without_remote_copy(self, absent: set[bytes]) -> set[bytes]:
         """A replica that fetches on demand lacks an object only if the voters lack it."""

@@ -116,6 +116,24 @@ async def test_bucket_outage_clears_without_traffic_and_cache_repairs_bucket(
         assert (await node("storage", "verify", "--deep")).code == 0
 
 
+async def test_hybrid_cache_never_evicts_the_only_copy(tmp_path, s3_server):
+    folder, bucket = tmp_path / "data/storage", await buckets.make_bucket(s3_server)
+    async with operated(tmp_path) as node:
+        unmigrated = await publish(node.hub, "acorn")
+    plant(folder, bytes(2 << 20))  # unreferenced, and larger than the cache
+
+    hybrid = settings(s3_server, bucket.name, "hybrid") | {"hexhub_s3_cache_size": "1M"}
+    async with operated(tmp_path, **hybrid) as node:
+        assert (await node("storage", "verify")).code == 7
+        assert list(folder.glob("??/*")) == [path_of(folder, unmigrated)]
+
+        assert "1 repaired, 0 damaged" in (await node("storage", "verify", "--repair")).out
+        assert (await node("storage", "verify", "--deep")).code == 0
+        node.hub.hub.storage.size_max = 0
+        await publish(node.hub, "birch")
+        assert not list(folder.glob("??/*"))
+
+
 async def test_known_outage_does_not_wait_for_the_bucket(s3_server, monkeypatch):
     monkeypatch.setattr(s3, "OUTAGE_WAIT_S", 0)
     storage = await s3.S3Storage.connect(await buckets.make_bucket(s3_server))
