@@ -31,7 +31,7 @@ from cluster.offline import (
     restore,
 )
 from cluster.plan import Plan
-from cluster.settings import NodeSettings
+from cluster.settings import NodeSettings, using_disk_reserve
 from cluster.status import Figures, Member, Status
 from cluster.store import Change, Store
 from cluster.table import Record, Schema
@@ -72,4 +72,5 @@ __all__ = [
     "recover",
     "replicas_on_disk",
     "restore",
+    "using_disk_reserve",
 ]

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -13,6 +17,10 @@ from cluster.handshake import Address
 from cluster.lock import LOCK
 
 CACHE_SECONDS = 0.05
+RESERVE_FLOOR = 8 << 20
+"""Free bytes that even `using_disk_reserve` leaves, because a failed write stops the process."""
+
+_reserve_user: ContextVar[object] = ContextVar("reserve_user", default=None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,6 +73,17 @@ class NodeSettings:
         return self.room()
 
 
+@contextmanager
+def using_disk_reserve() -> Iterator[None]:
+    """Let the current task write below `disk_reserve`, for small writes that free disk space."""
+    # Holds the task, because tasks that are created meanwhile inherit the context.
+    token = _reserve_user.set(asyncio.current_task())
+    try:
+        yield
+    finally:
+        _reserve_user.reset(token)
+
+
 class DiskSpaceCheck:
     """Briefly caches a positive result of `NodeSettings.takes_writes`.
 
@@ -81,4 +100,10 @@ class DiskSpaceCheck:
             return True
         found = self._settings.takes_writes()
         self._until = now + CACHE_SECONDS if found else 0.0
-        return found
+        return found or self._reserve_has_room()
+
+    def _reserve_has_room(self) -> bool:
+        task = _reserve_user.get()
+        if task is None or task is not asyncio.current_task():
+            return False
+        return free_bytes(self._settings.directory) >= RESERVE_FLOOR

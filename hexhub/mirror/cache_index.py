@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 import structlog
 from cachetools import LRUCache
 
-from cluster import Change, ClusterError
+from cluster import Change, ClusterError, DiskFull, using_disk_reserve
 from hexhub.derived import table_scans
 from hexhub.domain.operations import cached_files
 from hexhub.domain.operations.cached_files import RowChange
@@ -255,10 +255,12 @@ class CacheIndex:
 
     async def _write_batch(self) -> bool:
         try:
-            if batch := dict(islice(self._waiting.items(), BATCH_MAX)):
-                await self._store.transact(cached_files.write, self._upstream, batch)
-            for path, change in batch.items():
-                self._written(path, change.row)
+            try:
+                await self._write_rows(dict(islice(self._waiting.items(), BATCH_MAX)))
+            except DiskFull:
+                if await self._write_evictions():
+                    return True
+                raise
             if uses := list(islice(self._uses.values(), BATCH_MAX)):
                 await self._store.transact(cached_files.record_uses, uses)
             for use in uses:
@@ -268,6 +270,19 @@ class CacheIndex:
             structlog.get_logger().warning("cache index write failed; will retry", error=str(error))
             return False
         return True
+
+    async def _write_evictions(self) -> bool:
+        """Write only evictions, so that garbage collection can free a full disk."""
+        evictions = (each for each in self._waiting.items() if each[1].row is None)
+        with using_disk_reserve():
+            await self._write_rows(batch := dict(islice(evictions, BATCH_MAX)))
+        return bool(batch)
+
+    async def _write_rows(self, batch: dict[str, RowChange]) -> None:
+        if batch:
+            await self._store.transact(cached_files.write, self._upstream, batch)
+        for path, change in batch.items():
+            self._written(path, change.row)
 
     def _written(self, path: str, row: CachedFile | None) -> None:
         latest = self._waiting.get(path)

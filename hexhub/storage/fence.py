@@ -24,7 +24,7 @@ from typing import Protocol
 
 import msgspec
 
-from cluster import Change, Node, markers
+from cluster import Change, Node, markers, using_disk_reserve
 from hexhub.schema import AuditRecord, CachedFile, Release
 from hexhub.storage import ledger
 from hexhub.storage.ledger import Kind, Ledger, Token
@@ -104,9 +104,10 @@ class Fence:
             stored, epoch = self._stored, self.read_ledger().epoch
             covered = stored and stored.epoch == epoch and stored.applied >= self._changed_at
             if force or not covered or self._first_token_at is None:
-                token = await self._node.store.transact(
-                    ledger.issue_token, self._kind, self.cluster, self._session
-                )
+                with using_disk_reserve():  # a sweep needs the token, and frees a full disk
+                    token = await self._node.store.transact(
+                        ledger.issue_token, self._kind, self.cluster, self._session
+                    )
                 token = msgspec.structs.replace(token, stored_at=self._now())
                 await destination.write_marker(FENCE, msgspec.json.encode(token))
                 self._stored = token

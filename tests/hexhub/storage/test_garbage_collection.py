@@ -49,6 +49,44 @@ async def test_scheduled_sweep_deletes_only_old_unreferenced_objects(pair):
     assert await metric(hub, "hexhub_storage_gc_deleted_total") == 1
 
 
+def set_free_space(monkeypatch, hub, free):
+    monkeypatch.setattr("cluster.settings.free_bytes", lambda path: free)
+    monkeypatch.setattr(hub.hub.node.store._room, "_until", 0.0)
+
+
+async def test_sweep_frees_a_full_disk(tmp_path, monkeypatch):
+    folder = tmp_path / "objects"  # outside DATA_DIR, so that a sweep needs a fencing token
+    async with operated(tmp_path, storage_path=str(folder)) as node:
+        await publish(node.hub, "acorn")
+        garbage = plant(folder, b"old")
+        backdate(folder)
+
+        set_free_space(monkeypatch, node.hub, 1 << 20)
+        assert (await node("storage", "sweep")).code == 6
+        set_free_space(monkeypatch, node.hub, 40 << 20)
+        assert (await node("storage", "sweep")).code == 0
+
+        assert not garbage.exists()
+        assert (await node("quota", "set", "hexpm", "--packages", "9")).code == 6
+
+
+async def test_mirror_eviction_frees_a_full_disk(pair, monkeypatch):
+    hub, mirror, folder = pair.hub, pair.hub.hub.mirror, pair.hub.folder / "data/storage"
+    mirrored = await pair.publish("oak", "1.0.0")
+    assert (await pair.get("/tarballs/oak-1.0.0.tar")).status == 200
+    await hub.settled(lambda: not mirror.mirrored.under_way)
+    await mirror.copies.flush()
+    await publish(hub, "acorn")
+    backdate(folder)
+    set_free_space(monkeypatch, hub, 40 << 20)
+
+    mirror.evict(await mirror.files_to_evict(0))
+    await mirror.copies.flush()
+    await run_task(hub, "storage_sweep")
+
+    assert not path_of(folder, mirrored).exists()
+
+
 @pytest.mark.parametrize(("published", "unreferenced"), [(False, 2), (True, 11)])
 async def test_implausible_sweep_halts_until_an_operator_runs_it(tmp_path, published, unreferenced):
     folder = tmp_path / "data/storage"
