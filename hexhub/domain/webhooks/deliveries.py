@@ -20,6 +20,8 @@ LAST_RETRY = timedelta(days=1)
 GROWTH: float = (LAST_RETRY / FIRST_RETRY) ** (1 / (ATTEMPTS_MAX - 2))
 """The backoff factor, chosen so that the last of 11 delays is one day."""
 KEPT_FOR = timedelta(days=7)
+OVERDUE_AFTER = timedelta(days=3)
+"""Longer than all retries take, unless a backlog or `Retry-After` delays them."""
 RESPONSE_LENGTH_MAX = 1024
 ERROR_LENGTH_MAX = 300
 BATCH_MAX = 200
@@ -58,7 +60,7 @@ def due(view: View, hook: Hook, now: datetime, count: int) -> list[Delivery]:
 def record_attempts(
     tx: Transaction, organization: str, hook: str, outcomes: dict[str, Outcome], now: datetime
 ) -> None:
-    """Record attempts by delivery ID. A 410 or a failed last attempt disables the webhook."""
+    """Record attempts by delivery ID. A 410, or a last or overdue failure, disables the webhook."""
     for id, outcome in outcomes.items():
         row = tx.get(Delivery, organization, hook, id)
         if row is None or row.due is None:
@@ -79,11 +81,27 @@ def record_attempts(
                 error=outcome.error[:ERROR_LENGTH_MAX] if outcome.error else None,
             )
         )
+        if outcome.good:
+            continue
+        why = outcome.error or f"the last response status was {outcome.status}"
         if outcome.status == GONE:
             _disable_webhook(tx, organization, hook, "the receiver returned 410 Gone", now)
-        elif finished and not outcome.good:
-            why = outcome.error or f"the last response status was {outcome.status}"
+        elif finished:
             _disable_webhook(tx, organization, hook, f"{ATTEMPTS_MAX} attempts failed: {why}", now)
+        elif _is_overdue(tx, row, now):
+            why = f"an event is undelivered after {OVERDUE_AFTER.days} days: {why}"
+            _disable_webhook(tx, organization, hook, why, now)
+
+
+def _is_overdue(view: View, row: Delivery, now: datetime) -> bool:
+    """Whether a delivery has waited too long since its event and the webhook's last change.
+
+    A failing receiver gets one attempt every few minutes. With a backlog, events would expire
+    unnoticed before any of them reached its last attempt.
+    """
+    hook, limit = view.get(Hook, row.organization, row.hook), now - OVERDUE_AFTER
+    is_old = row.moment <= events.format_timestamp(limit)
+    return is_old and hook is not None and hook.updated_at <= limit
 
 
 def retry_delay(attempts: int, outcome: Outcome) -> timedelta:

@@ -6,7 +6,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 from aiohttp.web import Response
@@ -148,7 +148,7 @@ async def test_eleven_failures_are_survived_and_twelve_end_the_hook(
             row = await settled(hub, attempt)
             assert (row.status, row.answer) == (500, "x" * 1024)
             assert row.due is not None
-            hub.clock.ahead += timedelta(days=1.2)
+            hub.clock.ahead += datetime.fromisoformat(row.due) - hub.hub.now()
         assert (await settled(hub, 12)).status == 200
         assert len({message.id for message in inbox.messages}) == 1
 
@@ -157,14 +157,30 @@ async def test_eleven_failures_are_survived_and_twelve_end_the_hook(
         of = hub.hub
         await of.store.transact(webhooks.redeliver, OPERATOR, "acme", one.hook, one.id, of.now())
         for attempt in range(1, 13):
-            await settled(hub, attempt)
-            hub.clock.ahead += timedelta(days=1.2)
+            if due := (await settled(hub, attempt)).due:
+                hub.clock.ahead += datetime.fromisoformat(due) - of.now()
 
     assert "12 attempts failed" in (hook_of(hub).off or "")
     with hub.hub.store.view() as view:
         assert [mail.to for mail in view.scan(Mail) if mail.template == "hook_off"] == [
             "mara@example.org"
         ]
+
+
+@pytest.mark.parametrize("redelivered", [False, True])
+async def test_a_backlog_does_not_keep_a_failing_webhook_enabled(hub, mara, inbox, redelivered):
+    await added(hub, inbox)
+    await publish(mara, "1.0.0")
+    (row,), of = rows(hub), hub.hub
+    hub.clock.ahead += timedelta(days=3)  # other events used all attempts until now
+    if redelivered:
+        await of.store.transact(webhooks.redeliver, OPERATOR, "acme", row.hook, row.id, of.now())
+    failed = {row.id: deliveries.Outcome(at=of.now(), took_ms=1, status=500)}
+    await of.store.transact(deliveries.record_attempts, "acme", row.hook, failed, of.now())
+    with of.store.view() as view:
+        emailed = any(mail.template == "hook_off" for mail in view.scan(Mail))
+    assert emailed == (hook_of(hub).off is not None) == (not redelivered)
+    assert rows(hub)[0].due is not None
 
 
 async def test_gone_ends_a_hook_and_retry_after_is_obeyed(
