@@ -15,7 +15,14 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core import events, mail_queue
 from hexhub.domain.core.actors import Actor
-from hexhub.domain.projects.lock_findings import LEVELS, OUTAGE, CheckedRelease, Finding
+from hexhub.domain.projects.lock_findings import (
+    LEVELS,
+    NO_ACCESS,
+    OTHER_REPOSITORY,
+    OUTAGE,
+    CheckedRelease,
+    Finding,
+)
 from hexhub.formats.lockfile import LockedRelease
 from hexhub.schema import (
     PUBLIC,
@@ -66,7 +73,10 @@ def record_findings(
     known = set(before.known if before else ())
     found = [(each, one) for each in results for one in each.findings if one.kind in NOTIFIED_KINDS]
     unchecked = {_release_key(each) for each in results if each.not_checked == OUTAGE}
-    kept = {name for name in known if " ".join(name.split(" ")[-2:]) in unchecked}
+    # An uploader without access must not make the next one repeat an alert.
+    hidden = (each for each in results if each.not_checked in (NO_ACCESS, OTHER_REPOSITORY))
+    unknown = unchecked | set(map(_release_key, hidden))
+    kept = {name for name in known if " ".join(name.split(" ")[-2:]) in unknown}
     named = {_finding_keys(each, one)[0]: (each, one) for each, one in found}
     days, latest = before.days if before else (), daily_counts(results, now)
     if unchecked and days:

@@ -9,7 +9,8 @@ import pytest
 
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.projects import projects
+from hexhub.domain.projects import project_alerts, projects
+from hexhub.domain.projects.lock_findings import NO_ACCESS, CheckedRelease, Finding
 from hexhub.domain.rules import release_rules
 from hexhub.formats import osv
 from hexhub.mail import text
@@ -102,6 +103,20 @@ async def test_an_upload_that_first_sees_an_advisory_sends_the_alert(hub, mara, 
     await checks.check_changed()
     (mail,) = mails(hub)
     assert "acme/shop (main): acorn 1.0.0" in mail.values["line00"]
+
+
+async def test_an_upload_without_access_does_not_repeat_an_alert(hub, mara):
+    await mara.put(PATH.format("shop"), data=mix_lock({"beta/ledger": "1.0.0"}))
+    with hub.hub.store.view() as view:
+        lock = projects.find(view, "acme", "shop")
+        (release,) = projects.releases(view, lock)
+    affected = CheckedRelease(release, (Finding("advisory", "high", "INT-1", "Overflow"),))
+    record, now = project_alerts.record_findings, hub.hub.now()
+    new = [
+        len(await hub.hub.store.transact(record, lock, [result], now))
+        for result in (affected, CheckedRelease(release, not_checked=NO_ACCESS), affected)
+    ]
+    assert new == [1, 0, 0]
 
 
 async def test_a_rule_of_the_organization_counts(
