@@ -29,6 +29,8 @@ ACTIONS = ("deny", "allow")
 
 _PATTERN = re.compile(r"[A-Za-z0-9.+*-]{1,100}")
 _WITHOUT_SUFFIX = re.compile(r"[AL]?GPL(?:-[0-9]\.[0-9])?", re.IGNORECASE)
+_GNU_ID = re.compile(r"(?P<family>[AL]?GPL|GFDL)-(?P<version>[0-9.]+)-(?:only|or-later)")
+_SUFFIX = re.compile(r"only|later|\+", re.IGNORECASE)
 
 
 def parse_value(given: object) -> str:
@@ -50,7 +52,7 @@ def _parse_license(text: str) -> str:
         text = f"{text}-*"
     ids = set(spdx.current_ids().values())
     if "*" not in text:
-        found = license_names.identify(text) if len(text) <= LENGTH_MAX else None
+        found = _identify(text) if len(text) <= LENGTH_MAX else None
     else:
         custom = text.casefold().startswith("licenseref-")
         good = _PATTERN.fullmatch(text) and (custom or any(_matches(text, id) for id in ids))
@@ -59,6 +61,19 @@ def _parse_license(text: str) -> str:
         near = suggestion(text, sorted(ids))
         raise Invalid({KIND: f"there is no SPDX license {quoted(text)}{near}"})
     return found
+
+
+def _identify(text: str) -> str | None:
+    """The SPDX ID of a spelling, or a pattern if it leaves a GNU version or suffix open.
+
+    A single ID would let `deny GNU GPL` block only GPL-1.0-or-later.
+    """
+    found = license_names.identify(text)
+    gnu = _GNU_ID.fullmatch(found or "")
+    if gnu is None or _SUFFIX.search(license_names.abbreviate_or_later(text)):
+        return found
+    has_version = any(map(str.isdigit, text))
+    return f"{gnu['family']}-{gnu['version']}-*" if has_version else f"{gnu['family']}-*"
 
 
 def meta_after_release(
