@@ -44,6 +44,10 @@ class NotAllowed(Exception):
     """The URL's scheme, port or IP address is not allowed."""
 
 
+class NotPublic(OSError):
+    """A host name has no allowed IP address. aiohttp wraps this error in a `ClientError`."""
+
+
 class TooLarge(Exception):
     """The response exceeds the size limit."""
 
@@ -76,11 +80,11 @@ class FilteringResolver(AbstractResolver):
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_UNSPEC
     ) -> list[ResolveResult]:
-        """Resolve a host to its allowed addresses. Raises OSError if there are none."""
+        """Resolve a host to its allowed addresses. Raises NotPublic if there are none."""
         found = await self._resolver.resolve(host, port, family)
         public = [each for each in found if self._allowed(each["host"])]
         if not public:
-            raise OSError(f"{host} does not resolve to a public address")
+            raise NotPublic(f"{host} does not resolve to a public address")
         return public
 
     async def close(self) -> None:

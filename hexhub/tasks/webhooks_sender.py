@@ -24,7 +24,7 @@ from hexhub.domain.webhooks import deliveries, webhooks
 from hexhub.domain.webhooks.deliveries import Outcome
 from hexhub.errors import Malformed
 from hexhub.formats import sealed, webhooks_signature
-from hexhub.outbound import Client, NotAllowed, is_public, retry_after_s
+from hexhub.outbound import Client, NotAllowed, NotPublic, is_public, retry_after_s
 from hexhub.schema import Delivery, Hook
 from hexhub.task_runner import Task
 from hexhub.tasks import webhooks_payloads
@@ -51,6 +51,8 @@ GAP_S = 0.002
 LAG_MULTIPLIER = 20
 """Each attempt waits this multiple of the event loop lag, up to `PAUSE_MAX_S`."""
 PAUSE_MAX_S = 0.1
+
+NOT_PUBLIC = "the host is not public: add it to HEXHUB_HOOK_HOSTS to allow it"
 
 HookKey = tuple[str, str]
 
@@ -248,8 +250,10 @@ class WebhookSender:
         except TimeoutError:
             return outcome(error=f"no response within {TIME_S:.0f} s")
         except NotAllowed:
-            return outcome(error="the host is not public: add it to HEXHUB_HOOK_HOSTS to allow it")
+            return outcome(error=NOT_PUBLIC)
         except (ClientError, OSError, ValueError) as error:
+            if isinstance(error.__cause__, NotPublic):
+                return outcome(error=NOT_PUBLIC)
             # The error text may contain the URL, which can be a secret.
             return outcome(error=f"connection failed ({type(error).__name__})")
 

@@ -213,9 +213,11 @@ async def test_a_redirect_is_not_followed(hub: TestHub, mara: Person, inbox: Rec
     assert row.due is not None
 
 
+@pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
 async def test_members_reach_public_addresses_only(
-    hub: TestHub, mara: Person, inbox: Receiver
+    hub: TestHub, mara: Person, inbox: Receiver, host: str
 ) -> None:
+    inbox.url = inbox.url.replace("127.0.0.1", host)
     await added(hub, inbox)
     async with sending(hub):
         await publish(mara, "1.0.0")
