@@ -49,7 +49,10 @@ class DiskReserve:
         if self._free - self._writing < needed or time.monotonic() >= self._expires_at:
             await self._measure(self._folder)
         if self._free - self._writing < needed:
-            raise StorageFull("the disk of the data directory is nearly full; free some space")
+            raise StorageFull(
+                "no space left on the server's disk: the data directory is nearly full; "
+                "free some space"
+            )
         self._writing += size
         try:
             yield
