@@ -48,11 +48,21 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
     discovery = settings.discovery
     while True:
         peers = [] if discovery is None else await discovery.peers()
-        fresh, member = await query_peers(membership, peers, node.address)
+        fresh, clusters = await query_peers(membership, peers, node.address)
         node.lacks = 0
         if node.has_cluster:
             return
-        if member is not None:
+        if len(clusters) > 1:  # the wrong one would be joined permanently
+            found = " and ".join(map(format_address, clusters))
+            reason = (
+                f"a single cluster, found different ones at {found}: stop the wrong nodes, or "
+                "limit discovery to the members of one cluster"
+            )
+            if node.waits_for != reason:
+                log.warning("waiting for %s", reason)
+            node.waits_for = reason
+        elif clusters:
+            (member,) = clusters
             node.waits_for = f"the data of the cluster at {format_address(member)}"
             try:
                 await node.join(member)
@@ -81,13 +91,17 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
 
 async def query_peers(
     membership: Membership, peers: Iterable[Peer], me: Address
-) -> tuple[dict[str, tuple[Hello, Address]], Address | None]:
-    """Query all peers. Returns the fresh nodes by name, and the address of a member, if any."""
+) -> tuple[dict[str, tuple[Hello, Address]], list[Address]]:
+    """Query all peers. Returns the fresh nodes by name, and one member's address per cluster.
+
+    A cluster without a leader is omitted if another one was restored or recovered from it.
+    """
     fresh: dict[str, tuple[Hello, Address]] = {}
-    member: Address | None = None
+    members: dict[str, Address] = {}
+    with_leader: dict[str, Address] = {}
+    superseded: set[str] = set()
 
     async def ask(address: Address) -> None:
-        nonlocal member
         try:
             hello, state = await membership.query_state(address)
         except (OSError, TimeoutError, LinkRefused) as error:
@@ -96,8 +110,12 @@ async def query_peers(
         if state.fresh:
             fresh[hello.name] = (hello, address)
         elif state.leader or state.members:
-            member = address
+            members[hello.cluster] = address
+            superseded.update(hello.ancestors)
+            if state.leader:
+                with_leader[hello.cluster] = address
 
     found = {(peer.host, peer.port) for peer in peers if peer.port} - {me}
     await asyncio.gather(*(ask(address) for address in sorted(found)))
-    return fresh, member
+    current = {cluster: at for cluster, at in members.items() if cluster not in superseded}
+    return fresh, sorted((current | with_leader).values())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster import Node, NoLeader, forming, recovery
+from cluster import Node, NoLeader, forming, recover, recovery
 from cluster.discovery import Discovery
 from cluster.promises import load_promise, save_promise
 from tests.cluster.members import Members, Seen, get, known, peers_of, until
@@ -111,3 +111,25 @@ async def test_who_is_refused_again_and_again_says_why_once(
     assert a.status().refused == {}
     await a.close()
     await until(lambda: b.status().refused == {})
+
+
+async def test_a_fresh_node_does_not_choose_between_two_clusters(members: Members) -> None:
+    a, other = await members.open("a"), await members.open("other")
+    b = await fresh(members, "b", known(a, other), expect=1)
+    await until(lambda: b.has_cluster or "different ones" in b.waits_for)
+    assert not b.has_cluster
+    await other.close()
+    await until(lambda: joined(b))
+    assert b.status().cluster == a.status().cluster
+
+
+async def test_a_fresh_node_ignores_the_survivor_of_a_recovered_cluster(members: Members) -> None:
+    a = await members.open("a")
+    b = await members.join("b", a)
+    await b.store.barrier()
+    await members.close()
+    recover(a.settings.directory, name="a")
+    a, b = await members.open("a"), await members.open("b")
+    c = await fresh(members, "c", known(a, b))
+    await until(lambda: joined(c) or "different ones" in c.waits_for)
+    assert c.status().cluster == a.status().cluster
