@@ -10,6 +10,7 @@ import http.client
 import json
 import os
 import signal
+import ssl
 import subprocess
 import sys
 import time
@@ -299,14 +300,23 @@ def _health(node: RunningNode) -> str:
 def _http_status(node: RunningNode, path: str) -> int | None:
     """The HTTP status of a GET request; None if the request fails."""
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(node.host, node.host)
-    connection = http.client.HTTPConnection(host, node.port, timeout=PROBE_S)
-    try:
-        connection.request("GET", path)
-        return connection.getresponse().status
-    except (OSError, http.client.HTTPException):
-        return None
-    finally:
-        connection.close()
+    # The URL may be a proxy's, so it does not show whether the node itself serves TLS. The
+    # certificate is for the public host name, and cannot be verified here.
+    unverified = ssl._create_unverified_context()
+    for connection in (
+        http.client.HTTPConnection(host, node.port, timeout=PROBE_S),
+        http.client.HTTPSConnection(host, node.port, timeout=PROBE_S, context=unverified),
+    ):
+        try:
+            connection.request("GET", path)
+            return connection.getresponse().status
+        except TimeoutError:
+            break
+        except (OSError, http.client.HTTPException):
+            continue
+        finally:
+            connection.close()
+    return None
 
 
 # join, promote, demote, leave

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from pathlib import Path
 from typing import Any
 
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
 
 from hexhub.config import load
+from hexhub.http.tls import Certificates
 from hexhub.local.nodes import RunningNode
 from scripts import nodes
+from tests.hexhub.http import certificates
 
 
 def _running(folder: Path, name: str) -> RunningNode:
@@ -70,3 +75,16 @@ def test_a_removed_node_is_not_reported_as_a_member(seen, monkeypatch, tmp_path)
     monkeypatch.setattr(nodes, "_post", lambda node, path, body: requests.append(body) or 1)
     assert nodes.join(config, "b@127.0.0.1", discard="a", replica=False) == 1
     assert requests == [{"target": "b@127.0.0.1", "discard": "a"}]
+
+
+async def test_a_node_that_serves_tls_is_healthy(tmp_path):
+    async def respond(request):
+        return web.Response()
+
+    server = RawTestServer(respond)
+    await server.start_server(ssl=Certificates(*certificates.write(tmp_path, "hub.test")).context)
+    node = RunningNode("a", 7, "127.0.0.1", server.port, "https://hub.test", str(tmp_path))
+    try:
+        assert await asyncio.to_thread(nodes._health, node) == "healthy"
+    finally:
+        await server.close()
