@@ -101,6 +101,10 @@ class LocalNode(Protocol):
         """Whether this node left its cluster or was removed, so that its data is empty or stale."""
 
     @property
+    def rebuilding(self) -> bool:
+        """Whether this node is resynchronizing, or is checking whether it may."""
+
+    @property
     def replica(self) -> bool:
         """Whether this node is a replica, or is going to join as one."""
 
@@ -368,14 +372,16 @@ class Membership:
     def _report_state(self, peer: Hello | None, index: int) -> Stands:
         node, raft = self._node, self._node.raft
         if raft is None:
-            return Stands(not node.replica, 0, {}, "", False)
+            return Stands(not node.replica, 0, {}, "", False, rebuilding=node.rebuilding)
         known = {one: node.addresses[one] for one in raft.members if one in node.addresses}
         out = peer is not None and peer.member not in raft.members and raft.applied >= index > 0
         may_rejoin = peer is not None and _may_be_replica(raft, peer)
         leader = name_of(raft.leader or "")
         if node.former_member:  # discovery must not mistake it for the cluster
             known, leader = {}, ""
-        return Stands(False, raft.applied, known, leader, out, node.drained, may_rejoin)
+        return Stands(
+            False, raft.applied, known, leader, out, node.drained, may_rejoin, node.rebuilding
+        )
 
     def _promise(self, peer: Hello | None) -> Reply:
         """Grant a promise to the first node that requests one, and never to another."""

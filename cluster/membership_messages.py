@@ -23,6 +23,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
     """A node's state. `fresh`: it can form a cluster. `out`: the requester is not a member.
 
     `may_rejoin`: no operator removed the requester, so it can be added as a replica.
+    `rebuilding`: the node has set its data aside or is about to, and then does not vote.
     """
 
     fresh: bool
@@ -32,6 +33,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
     out: bool
     drained: bool = False
     may_rejoin: bool = False
+    rebuilding: bool = False
 
 
 class Promise(msgspec.Struct, frozen=True, tag=True):

@@ -80,6 +80,7 @@ class Node:
         self.waits_for = ""
         self.lacks = 0
         self._resync: resync.Resync | None = None
+        self._rebuild_requests = 0
         self._duplicates: Duplicates | None = None
         self._raft: Raft | None = None
         self._lock = lock
@@ -462,12 +463,26 @@ class Node:
         if self.leading:
             await self.transfer()
         await self.store.barrier()  # proves that another member leads a majority
-        # A voter that has just started its own rebuild is still connected. If both set their tables
-        # aside, no leader could be elected again.
-        unresponsive = await self.unresponsive_voters()
-        rebuild.require_source(self.members(), self.integrity.differing, unresponsive)
-        await asyncio.to_thread(rebuild.delete_earlier_files, self.settings.directory)
-        await self.resynchronize(rebuild.REQUESTED)
+        # If a majority set their tables aside, no leader could be elected again. Each voter reports
+        # its intention before it queries the others, so concurrent rebuilds cannot miss each other.
+        self._rebuild_requests += 1
+        try:
+            names = [member.name for member in self.members()[1:] if not member.replica]
+            able = await asyncio.gather(*map(self._can_vote, names))
+            unavailable = [name for name, can in zip(names, able, strict=True) if not can]
+            rebuild.require_source(self.members(), self.integrity.differing, unavailable)
+            await asyncio.to_thread(rebuild.delete_earlier_files, self.settings.directory)
+            await self.resynchronize(rebuild.REQUESTED)
+        finally:
+            self._rebuild_requests -= 1
+
+    async def _can_vote(self, name: str) -> bool:
+        """Whether another voter responds now, and is not being rebuilt."""
+        if (address := self._resolve(name)) is not None:
+            with suppress(OSError, TimeoutError, LinkRefused):
+                peer, state = await self._require_membership().query_state(address)
+                return peer.member in self.voter_ids and not state.rebuilding
+        return False
 
     async def find_restored_peers(self) -> dict[str, Address]:
         """The discovered nodes, by name, whose cluster was restored from another one's data.
@@ -962,6 +977,11 @@ class _LocalNode:
     @property
     def former_member(self) -> bool:
         return self._node.former_member
+
+    @property
+    def rebuilding(self) -> bool:
+        node = self._node
+        return bool(node._rebuild_requests or node.suspended or node._resync)
 
     @property
     def replica(self) -> bool:

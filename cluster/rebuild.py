@@ -51,13 +51,13 @@ def delete_earlier_files(directory: Path) -> None:
 
 
 def require_source(
-    members: tuple[Member, ...], differing: Collection[str], unresponsive: Collection[str] = ()
+    members: tuple[Member, ...], differing: Collection[str], unavailable: Collection[str] = ()
 ) -> None:
     """Raise NotJoined unless the first member can be rebuilt from the others without an outage."""
     own, *others = members
     voters = [member for member in members if not member.replica]
     remaining = {member.name for member in others if member.reachable and not member.replica}
-    remaining.difference_update(unresponsive)
+    remaining.difference_update(unavailable)
     if 2 * len(remaining) <= len(voters):
         raise NotJoined(
             f"{own.name} cannot be rebuilt, because the other reachable voters are no majority: "

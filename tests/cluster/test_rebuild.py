@@ -1,5 +1,6 @@
 """A member without a local source rebuilds its tables from the leader, or refuses with advice."""
 
+import asyncio
 import shutil
 
 import pytest
@@ -45,13 +46,19 @@ async def test_one_of_two_voters_refuses_with_advice(members):
     assert state_file(b.settings.directory).exists()
 
 
-async def test_a_rebuild_is_refused_directly_after_another_one_started(members, monkeypatch):
+async def test_a_rebuild_is_refused_directly_after_another_one_started(members):
     _, b, c = await members.three()
     await b.rebuild()
-    monkeypatch.setattr("cluster.roles.RESPONSE_SECONDS", 0.2)
     with pytest.raises(NotJoined, match="wait until another rebuild has finished"):
         await c.rebuild()
     assert not c.suspended
+
+
+async def test_concurrent_rebuilds_do_not_both_start(members):
+    _, b, c = await members.three()
+    results = await asyncio.gather(b.rebuild(), c.rebuild(), return_exceptions=True)
+    assert any(isinstance(result, NotJoined) for result in results)
+    assert not (b.suspended and c.suspended)
 
 
 async def test_a_differing_leader_is_rebuilt_and_is_no_source(members):
