@@ -353,7 +353,9 @@ class Store:
             self._read = self._loop.create_future()
             self._loop.call_soon(self._begin_read)
         try:
-            return await asyncio.wait_for(asyncio.shield(self._read), seconds)
+            # Python 3.11's `wait_for` ignores a cancellation that coincides with the result.
+            async with asyncio.timeout(seconds):
+                return await asyncio.shield(self._read)
         except TimeoutError:
             return False
 
@@ -418,7 +420,8 @@ class Store:
 
         self._raft.settle(index, lambda found: self.post(answered, found))
         try:
-            return await asyncio.wait_for(future, ATTEMPT_SECONDS * 1.5)
+            async with asyncio.timeout(ATTEMPT_SECONDS * 1.5):
+                return await future
         except TimeoutError:
             return False
 
@@ -503,8 +506,9 @@ class Store:
             log_entries.join([], version), lambda done, _: self.post(answered, done is not None)
         )
         try:
-            if await asyncio.wait_for(future, ATTEMPT_SECONDS):
-                return
+            async with asyncio.timeout(ATTEMPT_SECONDS):
+                if await future:
+                    return
         except TimeoutError:
             pass
         raise NoLeader(f"the log is not written in version {version} yet")

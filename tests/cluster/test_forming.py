@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from cluster import Node, NoLeader, forming, recover, recovery
@@ -133,3 +135,14 @@ async def test_a_fresh_node_ignores_the_survivor_of_a_recovered_cluster(members:
     c = await fresh(members, "c", known(a, b))
     await until(lambda: joined(c) or "different ones" in c.waits_for)
     assert c.status().cluster == a.status().cluster
+
+
+@pytest.mark.parametrize("turns", range(1, 8))
+async def test_waiting_for_a_cluster_can_be_canceled(members: Members, turns: int) -> None:
+    node = await fresh(members, "a", Seen())
+    waiting = asyncio.create_task(node.store.barrier())
+    for _ in range(turns):
+        await asyncio.sleep(0)
+    waiting.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await waiting
