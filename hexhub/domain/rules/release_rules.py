@@ -208,7 +208,8 @@ def _automatic(
 def _cooldown(rule: Rule, release: RegistryRelease, now: datetime) -> Verdict:
     if release.published_at is None:
         return Verdict(True, rule, "its publication time is unknown")
-    until = release.published_at + timedelta(seconds=int(rule.value or 0))
+    remaining = datetime.max.replace(tzinfo=now.tzinfo) - release.published_at
+    until = release.published_at + min(timedelta(seconds=int(rule.value or 0)), remaining)
     if now >= until:
         return ALLOWED
     age = rule_names.format_age(rule.value)

@@ -132,6 +132,12 @@ def test_a_cooldown_says_when_it_ends() -> None:
     assert verdict.until == NOW + timedelta(days=5)
 
 
+def test_longest_cooldown_does_not_overflow() -> None:
+    assert (
+        RuleSet([rule("cooldown *", "99999mo")]).evaluate("pine", "1.0.0", package(), NOW).refused
+    )
+
+
 @pytest.mark.parametrize(
     ("kind", "pattern", "requirement", "value"),
     [
