@@ -13,14 +13,14 @@ import io
 import re
 import zipfile
 import zlib
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import lru_cache
 
 from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.mirror import verification
 from hexhub.mirror.file_cache import CachePolicy, CacheResult
 from hexhub.mirror.upstream import Fetched
-from hexhub.mirror.verified_files import VerifiedFiles
+from hexhub.mirror.verified_files import REFETCH_INTERVAL, VerifiedFiles
 from hexhub.schema import CachedFile
 
 LIST = "builds.txt"
@@ -47,7 +47,15 @@ async def get(files: VerifiedFiles, file: str) -> CacheResult:
     row = files.index.get(path)
     if row is not None and wanted not in (None, row.checksum):
         files.cache.evict(path)
-    return await files.cache.get(path, _build_policy(wanted))
+    try:
+        return await files.cache.get(path, _build_policy(wanted))
+    except BadUpstreamResponse:
+        # The build may have been replaced since its list was cached.
+        current = await _listed_checksum(files, file, files.cache.now() - REFETCH_INTERVAL)
+        if current == wanted:
+            raise
+    files.cache.clear_failure(path)
+    return await files.cache.get(path, _build_policy(current))
 
 
 async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
@@ -82,10 +90,12 @@ def _build_policy(wanted: bytes | None) -> CachePolicy:
     )
 
 
-async def _listed_checksum(files: VerifiedFiles, file: str) -> bytes | None:
+async def _listed_checksum(
+    files: VerifiedFiles, file: str, newer_than: datetime | None = None
+) -> bytes | None:
     """Look up a build's SHA-256 in its folder's list. Raises NotFound, BadUpstreamResponse."""
     folder, _, name = file.rpartition("/")
-    listed = await files.cache.get(f"builds/{folder}/{LIST}", LISTS)
+    listed = await files.cache.get(f"builds/{folder}/{LIST}", LISTS, newer_than=newer_than)
     body = await files.read(listed.row)
     sums = await files.on_thread(lambda: _parse_checksums(body))
     found = sums.get(name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1]))

@@ -11,14 +11,14 @@ import binascii
 import hashlib
 import re
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, NotFound, Unavailable
 from hexhub.mirror.file_cache import CachePolicy, CacheResult
 from hexhub.mirror.upstream import Fetched, Site
-from hexhub.mirror.verified_files import VerifiedFiles
+from hexhub.mirror.verified_files import REFETCH_INTERVAL, VerifiedFiles
 from hexhub.schema import CachedFile
 
 OLD_LISTS = ("hex-1.x.csv", "rebar3-1.x.csv")
@@ -47,6 +47,13 @@ async def get(files: VerifiedFiles, file: str) -> CacheResult:
         with suppress(Unavailable):  # the cache replaces a lost object
             if await _digest(files, row) not in wanted and files.index.get(path) == row:
                 files.cache.evict(path)
+    try:
+        return await files.cache.get(path, policy)
+    except BadUpstreamResponse:
+        policy, current = await _build_policy(files, file, files.cache.now() - REFETCH_INTERVAL)
+        if current == wanted:
+            raise
+    files.cache.clear_failure(path)
     return await files.cache.get(path, policy)
 
 
@@ -73,12 +80,14 @@ async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
     return (await _build_policy(files, file))[0]
 
 
-async def _build_policy(files: VerifiedFiles, file: str) -> tuple[CachePolicy, set[str]]:
+async def _build_policy(
+    files: VerifiedFiles, file: str, newer_than: datetime | None = None
+) -> tuple[CachePolicy, set[str]]:
     """Return the cache policy of a build and its listed SHA-512 checksums. Raises NotFound."""
     match = BUILD.fullmatch(file)
     if match is None:
         raise NotFound
-    wanted = await _digests(files, match)
+    wanted = await _digests(files, match, newer_than)
     if not wanted:
         raise NotFound
 
@@ -100,9 +109,11 @@ def _list_policies(name: str) -> tuple[CachePolicy, CachePolicy]:
     )
 
 
-async def _list(files: VerifiedFiles, name: str, wanted: str) -> CacheResult:
+async def _list(
+    files: VerifiedFiles, name: str, wanted: str, newer_than: datetime | None = None
+) -> CacheResult:
     rows, signature = _list_policies(name)
-    listed = await files.cache.get(f"installs/{name}", rows)
+    listed = await files.cache.get(f"installs/{name}", rows, newer_than=newer_than)
     if wanted == name and listed.row.size == 0:
         return listed  # an empty list has no signature
     # The signature must be at least as new as the list, or Mix would reject the pair.
@@ -137,13 +148,15 @@ async def _verify_signature(path: str, fetched: Fetched, old: CachedFile | None)
         raise BadUpstreamResponse(f"{path}: empty")
 
 
-async def _digests(files: VerifiedFiles, build: re.Match[str]) -> set[str]:
+async def _digests(
+    files: VerifiedFiles, build: re.Match[str], newer_than: datetime | None
+) -> set[str]:
     """Return the SHA-512 checksums listed for a build."""
     if build["otp"]:
         name = "hex.csv" if build["program"] == "hex" else "rebar.csv"
     else:
         name = f"{build['program']}-1.x.csv"
-    listed = await _list(files, name, name)
+    listed = await _list(files, name, name, newer_than)
     return {
         row[1].lower()
         for row in _rows(await files.read(listed.row))

@@ -10,7 +10,7 @@ import random
 import re
 from collections.abc import Callable, Iterable, Set
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import TYPE_CHECKING, TypeVar
 
 from cluster import Change, Record
@@ -34,7 +34,7 @@ from hexhub.mirror.release_status import ReleaseStatuses
 from hexhub.mirror.search import UpstreamSearch
 from hexhub.mirror.upstream import Upstream
 from hexhub.mirror.upstream_licenses import UpstreamLicenses
-from hexhub.mirror.verified_files import VerifiedFiles, checksum_of
+from hexhub.mirror.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, FormerName, Package, ReservedName
 from hexhub.storage import open_referenced
 from hexhub.storage.damage import Damaged
@@ -55,8 +55,6 @@ NAMES: tuple[type[Record], ...] = (Package, FormerName, ReservedName, AllowedNam
 """Tables that determine which names are withheld."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
 """Valid upstream package names. hex.pm used to allow uppercase letters."""
-REFETCH_INTERVAL = timedelta(seconds=5)
-"""Minimum interval between refetches of a registry file that lacks a requested release."""
 
 
 class Mirror:

@@ -45,6 +45,8 @@ OFF_LOOP_SIZE = 16 * 1024
 """Bodies above this many bytes are inflated and read on a thread."""
 DECODED_MAX = 2000
 """Size of the cache of decoded packages."""
+REFETCH_INTERVAL = timedelta(seconds=5)
+"""Minimum interval between refetches of an entry or list that does not match a requested file."""
 
 
 class VerifiedFiles:

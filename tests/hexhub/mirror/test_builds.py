@@ -8,6 +8,7 @@ import io
 import random
 import zipfile
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -101,6 +102,28 @@ async def test_a_rebuilt_installer_is_fetched_again(pair: Pair) -> None:
         pair.hub.clock.ahead += timedelta(days=1)
         assert [(await pair.get(path)).body for _ in range(2)] == [build, build]
     assert pair.between.requests[path] == 2
+
+
+@pytest.mark.parametrize("path", ["/builds/elixir/main.zip", "/installs/1.14.0/rebar3-3.22.0"])
+async def test_build_that_is_newer_than_its_cached_list_is_served(pair: Pair, path: str) -> None:
+    upstream = pair.hub.hub.mirror.upstream
+    upstream.adjust(replace(upstream.settings, wait_s=60))
+
+    def rebuild(body: bytes) -> dict[str, bytes]:
+        row = f"3.22.0,{hashlib.sha512(body).hexdigest()},1.14.0\n"
+        lists = {
+            "/builds/elixir/builds.txt": _line("main", body).encode(),
+            "/installs/rebar3-1.x.csv": row.encode(),
+            "/installs/rebar3-1.x.csv.signed": b"c2lnbmVk",
+        }
+        pair.between.replayed |= lists | {path: body}
+        return lists
+
+    for listed in rebuild(b"first"):
+        assert (await pair.get(listed)).status == 200
+    rebuild(b"second")
+    pair.hub.clock.ahead += timedelta(minutes=1)
+    assert (await pair.get(path)).body == b"second"
 
 
 @pytest.mark.parametrize(
