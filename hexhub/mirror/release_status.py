@@ -18,6 +18,7 @@ from hexhub.mirror.upstream import AccessDenied, Fetched
 if TYPE_CHECKING:
     from hexhub.mirror.file_cache import CacheResult
     from hexhub.mirror.mirror import Mirror
+    from hexhub.mirror.signed_lists import SignedLists
 
 REFRESH_AFTER = timedelta(seconds=5)
 """The age from which a cached file that contradicts the caller is fetched again."""
@@ -125,8 +126,7 @@ class ReleaseStatuses:
             pass
         found = self.known(name, version, package)
         if found.state is State.PRESENT and (
-            self._removals.is_disputed(name, version)
-            or (stale and await self._is_flagged_since(name, found))
+            self._removals.is_disputed(name, version) or await self._lacks_listed_flag(name, found)
         ):
             return ReleaseStatus(State.UNDETERMINED, None, package)
         if found.state is State.UNDETERMINED and absent_at is not None:
@@ -139,18 +139,30 @@ class ReleaseStatuses:
                 return ReleaseStatus(State.ABSENT, absent_at, package)
         return ReleaseStatus(found.state, found.as_of, package, found.release, stale)
 
-    async def _is_flagged_since(self, name: str, cached: ReleaseStatus) -> bool:
-        """Whether newer lists show an advisory or retirement for a release that looks clean."""
-        release, row = cached.release, self._mirror.copies.get("versions")
-        if release is None or release.retired or release.advisory_indexes:
+    async def _lacks_listed_flag(self, name: str, cached: ReleaseStatus) -> bool:
+        """Whether the lists show an advisory or retirement that the release's entry lacks.
+
+        A revalidated entry can lack it too, if a proxy or CDN still serves the previous file.
+        """
+        files, release = self._mirror.verified, cached.release
+
+        def is_flagged(lists: SignedLists | None) -> bool:
+            with suppress(HubError):
+                if lists is not None and release is not None:
+                    return verification.lacks_listed_flag(release, lists.package(name))
             return False
-        if row is None or cached.as_of is None or self._removals.validated_at(row) <= cached.as_of:
+
+        if not is_flagged(await files.cached_lists()):
             return False
-        with suppress(HubError):
-            lists = await self._mirror.verified.cached_lists()
-            if listed := lists and lists.package(name):
-                return release.version in listed.retired | listed.with_advisories
-        return False
+        with suppress(HubError, TimeoutError):  # the flag may have been withdrawn since
+            async with asyncio.timeout(self._mirror.upstream.settings.wait_s):
+                return is_flagged(await files.lists(REFRESH_AFTER))
+        row = self._mirror.copies.get("versions")
+        if row is None or cached.as_of is None:
+            return False
+        # Offline, the copy that was validated later is the best evidence.
+        offline = self._mirror.upstream.settings.offline
+        return not offline or self._removals.validated_at(row) > cached.as_of
 
     async def _current_entry(
         self, name: str, version: str, checksum: str | None

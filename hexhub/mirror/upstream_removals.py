@@ -103,14 +103,42 @@ class UpstreamRemovals:
         except HubError:
             return False
 
-    async def confirm_change(self, old: wire.RegistryPackage, new: wire.RegistryPackage) -> bool:
-        """Whether the signed lists rule out that `new` is a replay of an entry before `old`."""
+    async def refuse_replay(
+        self, old: wire.RegistryPackage, new: wire.RegistryPackage, checked_at: datetime
+    ) -> None:
+        """Raise RolledBack if `new` may be older than `old`, unless the signed lists support it."""
+        try:
+            verification.refuse_rollback(old, new, checked_at)
+        except verification.RolledBack:
+            if not await self._confirm_change(old, new):
+                raise
+            return
+        # An entry has no date, so an older one can look like an unretirement or a new release.
+        restored = {
+            version
+            for version in versions_of(new) - versions_of(old)
+            if self.get(new.name, version)
+        }
+        if not restored and not verification.drops_flags(old, new):
+            return
+        try:
+            listed = await self._listed(new.name)
+        except NotFound:
+            return  # the upstream has never served lists
+        except HubError:
+            listed = None
+        if listed is None or not _is_current(new, listed):
+            raise verification.RolledBack(
+                f"{new.name} was rolled back: it reverses a retirement, advisory or removal, "
+                "and the upstream's lists do not confirm that"
+            )
+
+    async def _confirm_change(self, old: wire.RegistryPackage, new: wire.RegistryPackage) -> bool:
         try:
             listed = await self._dispute(new.name, versions_of(new))
         except HubError:
             return False
-        is_listed = versions_of(new) <= _versions(listed)
-        return is_listed and verification.explains_omissions(old, new, listed)
+        return _is_current(new, listed) and verification.explains_omissions(old, new, listed)
 
     async def record_changes(
         self,
@@ -263,6 +291,13 @@ class UpstreamRemovals:
         Raises HubError if the lists are unavailable or disagree, which means that one is stale.
         """
         return (await self._files.lists(LIST_MAX_AGE)).package(name)
+
+
+def _is_current(package: wire.RegistryPackage, listed: ListedPackage | None) -> bool:
+    """Whether each release of an entry is listed, and has the flags that the lists show."""
+    return versions_of(package) <= _versions(listed) and not any(
+        verification.lacks_listed_flag(each, listed) for each in package.releases
+    )
 
 
 def _versions(listed: ListedPackage | None) -> Set[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import zlib
+from collections.abc import Set
 from datetime import datetime, timedelta
 from functools import cache
 from pathlib import Path
@@ -150,13 +151,31 @@ def refuse_rollback(
         )
 
 
+def drops_flags(old: wire.RegistryPackage, new: wire.RegistryPackage) -> bool:
+    """Whether a release of `new` has lost its retirement or all of its advisories."""
+    retired = {each.version for each in old.releases if each.retired}
+    vulnerable = {each.version for each in old.releases if each.advisory_indexes}
+    return any(_lacks_flag(each, retired, vulnerable) for each in new.releases)
+
+
+def lacks_listed_flag(release: wire.RegistryRelease, listed: ListedPackage | None) -> bool:
+    """Whether the lists show a retirement or an advisory that a release does not have."""
+    return listed is not None and _lacks_flag(release, listed.retired, listed.with_advisories)
+
+
+def _lacks_flag(release: wire.RegistryRelease, retired: Set[str], vulnerable: Set[str]) -> bool:
+    return (release.version in retired and not release.retired) or (
+        release.version in vulnerable and not release.advisory_indexes
+    )
+
+
 def explains_omissions(
     old: wire.RegistryPackage, new: wire.RegistryPackage, listed: ListedPackage | None
 ) -> bool:
     """Whether something other than a replay explains each release of `old` that `new` lacks.
 
     A removal changes the lists. The rules of an upstream hub do not, but a replay lacks only the
-    latest releases. Omitting a retired or vulnerable release gains an attacker nothing.
+    latest releases. Those may be omitted if they are retired or vulnerable.
     """
     if listed is None:
         return True

@@ -124,11 +124,7 @@ class VerifiedFiles:
         if old is None or before is None:
             await self.removals.compare_tarballs(new)
         else:
-            try:
-                verification.refuse_rollback(before, new, self.cache.checked_at(old))
-            except verification.RolledBack:
-                if not await self.removals.confirm_change(before, new):
-                    raise
+            await self.removals.refuse_replay(before, new, self.cache.checked_at(old))
             await self.removals.record_changes(old, before, new)
         self._remember(fetched.checksum, new)
         self._downloaded[name] = fetched.checksum

@@ -134,6 +134,57 @@ async def test_a_removed_release_does_not_come_back_by_a_replay(staff: Staff) ->
     assert (await pair.get("/packages/pine")).body == now
 
 
+async def test_replay_does_not_restore_a_recent_removed_release(pair: Pair) -> None:
+    staff, mirror = Staff(pair), pair.hub.hub.mirror
+    mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
+    for version in ("1.0.0", "1.1.0"):
+        await pair.publish("pine", version)
+    old = (await pair.get("/packages/pine")).body
+    await staff.remove("pine", "1.1.0")
+    await staff.later("/packages/pine")
+    pair.between.replayed["/packages/pine"] = old
+    await staff.later("/packages/pine")
+    assert (await mirror.releases.lookup("pine", "1.1.0")).state is State.REMOVED
+
+
+@pytest.mark.parametrize("omits_latest", [False, True])
+async def test_replay_does_not_erase_a_retirement(staff: Staff, omits_latest: bool) -> None:
+    pair, mirror = staff.pair, staff.pair.hub.hub.mirror
+    mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
+    old = (await pair.get("/packages/pine")).body
+    retired = ["1.1.0"]
+    if omits_latest:
+        await pair.publish("pine", "1.2.0")
+        retired.append("1.2.0")
+    for version in retired:
+        path = f"/api/packages/pine/releases/{version}/retire"
+        await pair.author.post(path, {"reason": "security", "message": "leaks"})
+
+    async def is_retired_later() -> bool:
+        await staff.later("/packages/pine")
+        return (await mirror.releases.lookup("pine", "1.1.0")).release.retired is not None
+
+    assert await is_retired_later()
+    pair.between.replayed["/packages/pine"] = old
+    assert await is_retired_later()
+    pair.between.replayed.clear()
+    await pair.author.delete("/api/packages/pine/releases/1.1.0/retire")
+    assert not await is_retired_later()
+
+
+async def test_revalidated_entry_that_lacks_a_listed_flag_is_undetermined(staff: Staff) -> None:
+    pair, mirror = staff.pair, staff.pair.hub.hub.mirror
+    mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
+    path = "/api/packages/pine/releases/1.1.0/retire"
+    pair.between.replayed["/packages/pine"] = (await pair.get("/packages/pine")).body
+    await pair.author.post(path, {"reason": "security", "message": "leaks"})
+    await staff.later("/versions")
+    assert (await mirror.releases.lookup("pine", "1.1.0")).state is State.UNDETERMINED
+    await pair.author.delete(path)
+    pair.hub.clock.ahead += timedelta(seconds=10)
+    assert (await mirror.releases.lookup("pine", "1.1.0")).state is State.PRESENT
+
+
 async def test_entries_that_an_upstream_hub_filters_are_followed(
     staff: Staff, upstream_keys: tuple[Path, Path]
 ) -> None:
