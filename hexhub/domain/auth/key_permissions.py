@@ -94,6 +94,16 @@ def _within_repository(given: Permission, organization: str) -> bool:
 
 
 def _permission(view: View, owner: str, item: dict[object, object]) -> Permission:
+    given = parse(owner, item)
+    if problem := _access_problem(view, owner, given.domain, given.resource):
+        raise Invalid({"permissions": {"resource": problem}})
+    return given
+
+
+def parse(owner: str, item: object) -> Permission:
+    """Normalize one permission without checking the owner's access to it. Raises Invalid."""
+    if not isinstance(item, dict):
+        raise Invalid({"permissions": "expected type list(map)"})
     domain, resource = item.get("domain"), item.get("resource")
     resource = None if resource == "" else resource
     kind, _, name = owner.partition(":")
@@ -107,8 +117,6 @@ def _permission(view: View, owner: str, item: dict[object, object]) -> Permissio
         resource = f"{PUBLIC}/{resource}"
     if domain == "project":
         resource = str(resource).lower()
-    if problem := _access_problem(view, owner, domain, resource):
-        raise Invalid({"permissions": {"resource": problem}})
     return Permission(domain=domain, resource=resource)
 
 

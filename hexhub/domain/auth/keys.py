@@ -154,7 +154,7 @@ def withdraw(
     Raises NotFound, and Invalid for the last permission.
     """
     key = find(tx, owner, name, now)
-    (taken,) = key_permissions.parse_requested(tx, owner, [requested])
+    taken = key_permissions.parse(owner, requested)  # the owner may have lost the resource
     remaining = tuple(each for each in key.permissions if each != taken)
     if len(remaining) == len(key.permissions):
         raise Invalid({"permissions": "the key does not have this permission"})

@@ -14,6 +14,7 @@ import pytest_asyncio
 from cluster import Transaction
 from hexhub.domain.accounts import organization_keys
 from hexhub.domain.auth import keys
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.node import startup_message
 from hexhub.schema import AuditRecord, Key, Mail
 from hexhub.tasks import key_backfill
@@ -63,6 +64,14 @@ async def test_who_writes_makes_keys_for_the_repository_and_no_others(hub: TestH
         refused = await vera.post("/api/orgs/forest/keys", {"name": "x", "permissions": beyond})
         assert refused.status == 403
         assert "only administrators of the organization" in refused.value["message"]
+
+
+async def test_a_permission_for_a_deleted_package_can_be_removed(hub: TestHub) -> None:
+    mara, oak = await hub.key("mara", "api"), {"domain": "package", "resource": "forest/oak"}
+    await _made(mara, "ci", permissions=[*FETCHING, oak])
+    assert (await mara.delete("/api/repos/forest/packages/oak/releases/1.0.0")).status == 204
+    await hub.hub.store.transact(keys.withdraw, OPERATOR, "org:forest", "ci", oak, hub.hub.now())
+    assert (await mara.get("/api/orgs/forest/keys/ci")).value["permissions"] == FETCHING
 
 
 async def test_a_key_publishes_as_before_and_administers_nothing(hub: TestHub) -> None:
