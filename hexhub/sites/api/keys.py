@@ -102,9 +102,11 @@ async def delete(call: Call) -> StreamResponse:
     """Revoke a key and return it, as Hex up to 2.3 requires. A key may always revoke itself."""
     hub = call.hub
     with hub.store.view() as view:
-        itself = call.actor.key is not None and call.actor.key.name == call.path["key"]
-        owner = _owner(call, view, "write") if itself else _authorize_change(call, view)
+        owner, own = _owner(call, view, "write"), call.actor.key
+        # Names are unique only per owner, and users choose the names of their personal keys.
+        itself = own is not None and (own.owner, own.name) == (owner, call.path["key"])
         if "organization" in call.path and not itself:  # only a key that the caller could create
+            _authorize_change(call, view)
             given = keys.find(view, owner, call.path["key"], call.now).permissions
             _owner(call, view, key_permissions.role_to_grant(call.path["organization"], given))
     key = await hub.store.revoke(keys.revoke, call.origin, owner, call.path["key"], call.now)

@@ -66,6 +66,16 @@ async def test_who_writes_makes_keys_for_the_repository_and_no_others(hub: TestH
         assert "only administrators of the organization" in refused.value["message"]
 
 
+async def test_a_personal_key_cannot_revoke_a_privileged_key_with_the_same_name(
+    hub: TestHub,
+) -> None:
+    privileged = await _made(await hub.key("mara", "api"), "deploy")
+    created = await (await hub.key("vera", "api")).post("/api/keys", {"name": "deploy"})
+    vera = Person(hub, "vera", created.value["secret"])
+    assert (await vera.delete("/api/orgs/forest/keys/deploy")).status == 404
+    assert (await privileged.get("/api/orgs/forest")).status == 200
+
+
 async def test_a_permission_for_a_deleted_package_can_be_removed(hub: TestHub) -> None:
     mara, oak = await hub.key("mara", "api"), {"domain": "package", "resource": "forest/oak"}
     await _made(mara, "ci", permissions=[*FETCHING, oak])
