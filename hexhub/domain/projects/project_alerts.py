@@ -5,6 +5,7 @@ Each user receives at most one digest email a day. Later findings wait for the n
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Container, Iterable, Sequence
 from datetime import datetime, timedelta
@@ -42,6 +43,8 @@ EVENT_FINDINGS_MAX = 50
 KNOWN_MAX = 2000
 NOTIFIED_KINDS = frozenset({"advisory", "checksum", "retired", "rule", "license", "removed"})
 """A cooldown expires automatically, and an unknown release is nothing new."""
+LINE_ORGANIZATIONS = re.compile(r"([^/]+)/\S+ \(.*?\): (?:([^/ ]+)/)?")
+"""Matches the organizations of the project and of a private package in `format_finding`."""
 
 
 def _finding_keys(result: CheckedRelease, finding: Finding) -> list[str]:
@@ -208,13 +211,25 @@ def _is_due(row: ProjectDigest, now: datetime) -> bool:
     return bool(row.waiting) and (row.sent_at is None or row.sent_at + MAIL_EVERY <= now)
 
 
+def _may_read(view: View, username: str, line: str) -> bool:
+    """Whether the user still has access to a finding, which can wait a day for its digest."""
+    found, actor = LINE_ORGANIZATIONS.match(line), Actor(user=view.get(User, username))
+    return found is not None and all(
+        permissions.may_see(view, actor, name) for name in found.groups(PUBLIC)
+    )
+
+
 def send_digests(tx: Transaction, usernames: Iterable[str], now: datetime) -> None:
     """Queue the digest emails that are due."""
     for username in usernames:
         row = tx.get(ProjectDigest, username)
         if row is None or not _is_due(row, now):
             continue
-        lines = {f"line{n:02d}": each for n, each in enumerate(row.waiting)}
+        readable = [line for line in row.waiting if _may_read(tx, username, line)]
+        if not readable:
+            tx.put(ProjectDigest(username=username, sent_at=row.sent_at))
+            continue
+        lines = {f"line{n:02d}": each for n, each in enumerate(readable)}
         lines |= {"line99": f"and {row.more} more"} if row.more else {}
         mail_queue.queue_for_users(tx, [username], "project_affected", lines, now)
         tx.put(ProjectDigest(username=username, sent_at=now))

@@ -88,6 +88,33 @@ async def test_what_comes_later_waits_for_the_next_day(
     assert [day.high for day in row.days] == [1, 1]
 
 
+@pytest.mark.parametrize(("left", "expected"), [("acme", []), ("beta", ["acorn"])])
+async def test_a_delayed_digest_omits_organizations_that_the_user_left(
+    hub: TestHub, mara: Person, checks: ProjectChecks, left: str, expected: list[str]
+) -> None:
+    olaf = await hub.user("olaf")
+    await hub.organization("beta", olaf, mara="read")
+    await mara.post("/api/orgs/acme/members", {"name": "olaf", "role": "admin"})
+    await olaf.publish(tarball("ledger", "1.0.0", {"a": b""}), repository="beta")
+    await mara.put(PATH.format("books"), data=mix_lock({"beta/ledger": "1.0.0"}))
+    await learn(hub)
+    await checks.check_changed()
+    retired = {"reason": "security", "message": "do not use"}
+    await olaf.post("/api/repos/beta/packages/ledger/releases/1.0.0/retire", retired)
+    await mara.post("/api/packages/acorn/releases/1.2.0/retire", retired)
+    await checks.check_changed()
+    assert (await olaf.delete(f"/api/orgs/{left}/members/mara")).status == 204
+    hub.clock.ahead += DAY
+    await checks.check_old()
+
+    def packages_in_second_digest(name: str) -> list[str]:
+        later = [mail for mail in mails(hub) if mail.username == name][1:]
+        return sorted(line.split()[2] for mail in later for line in mail.values.values())
+
+    assert packages_in_second_digest("mara") == expected
+    assert packages_in_second_digest("olaf") == ["acorn", "beta/ledger"]
+
+
 async def test_who_sent_a_bad_lock_knows_already(
     hub: TestHub, mara: Person, checks: ProjectChecks
 ) -> None:
