@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import os
+import re
 import tempfile
 from collections.abc import Iterable
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
 from cluster.lock import LOCK, hold_lock
+from hexhub.backup import catalog
+from hexhub.backup.folder import MARKERS as BACKUP_MARKERS
 from hexhub.backup.restore import CLUSTER, RESTORING
-from hexhub.storage.local import sync_folder
+from hexhub.storage.local import MARKERS, sync_folder
 
 PREFIX = "replaced-"
 NOT_DATA = frozenset({RESTORING, "run", "lost+found"})
+OBJECT_DIRECTORY = re.compile(r"[0-9a-f]{2}")
 
 
 def check_stopped(data_dir: Path) -> None:
@@ -63,9 +67,19 @@ def _is_movable(entry: Path, retained: list[Path]) -> bool:
     if (
         entry.name in NOT_DATA
         or entry.name.startswith(PREFIX)
+        or _is_storage_or_backup(entry.name)
         or entry.is_mount()
         or entry.is_symlink()
     ):
         return False
     spellings = (Path(os.path.abspath(entry)), entry.resolve())
     return not any(path.is_relative_to(each) for path in retained for each in spellings)
+
+
+def _is_storage_or_backup(name: str) -> bool:
+    """STORAGE_PATH and HEXHUB_BACKUP_DIR may be DATA_DIR itself, which no single entry contains."""
+    return (
+        name in (MARKERS, BACKUP_MARKERS)
+        or OBJECT_DIRECTORY.fullmatch(name) is not None
+        or catalog.parse_name(name, catalog.ARCHIVE_SUFFIX) is not None
+    )

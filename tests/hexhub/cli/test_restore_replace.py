@@ -59,6 +59,17 @@ async def test_previous_data_moves_and_settings_stay(restore, tmp_path):
     assert (data / "secret").read_text().strip() == restore.secret
 
 
+async def test_objects_and_backups_directly_in_the_data_directory_stay(restore, tmp_path):
+    data = tmp_path / "target"
+    names = {"ab/object", "hexhub-20260131T020000Z.tar.gz", ".hexhub-backup/owner"}
+    for name in names:
+        (data / name).parent.mkdir(exist_ok=True)
+        (data / name).write_text("x")
+    output = await restore("--replace", STORAGE_PATH=str(data), HEXHUB_BACKUP_DIR=str(data))
+    assert output.code == 0, output
+    assert names <= set(content(data))
+
+
 @pytest.mark.parametrize("fault", ["truncated", "passphrase", "running", "dry run"])
 async def test_nothing_moves_unless_the_restore_can_proceed(restore, tmp_path, fault):
     data = tmp_path / "target"
