@@ -15,6 +15,7 @@ from cluster import Node, Store
 from hexhub import __version__
 from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.incremental.schedule import BucketSchedule
+from hexhub.backup.replacement import has_replaced_data
 from hexhub.backup.schedule import Schedule
 from hexhub.config import Config
 from hexhub.derived import table_scans
@@ -64,6 +65,7 @@ async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStora
         return bucket
     local = await _open_local(config)
     hybrid = HybridStorage(bucket, local, _cache_spool(config), config.s3_cache_size)
+    hybrid.has_replaced_data = partial(has_replaced_data, config.data_dir)
     await hybrid.load_cache()
     return hybrid
 

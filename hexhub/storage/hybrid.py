@@ -29,6 +29,8 @@ class HybridStorage:
         """The cache stops growing before it fills the disk, and reads then go to the bucket."""
         self.may_evict: Callable[[], bool] = lambda: True
         """False while the cache's directory is also the local storage of a migration."""
+        self.has_replaced_data: Callable[[], bool] = lambda: False
+        """True while the tables of a replaced hub may reference objects in the cache's directory."""
         self._used: OrderedDict[bytes, int] = OrderedDict()
         self._size = 0
         self._pinned: dict[bytes, int] = {}
@@ -47,7 +49,12 @@ class HybridStorage:
 
     async def unpin(self, *, damaged: Container[bytes]) -> None:
         """Allow the eviction of all objects but `damaged`, which a scan of the bucket reported."""
-        for checksum in [each for each in reversed(self._pinned) if each not in damaged]:
+        evictable = {each for each in self._pinned if each not in damaged}
+        has_replaced_data = await asyncio.to_thread(self.has_replaced_data)
+        if evictable and has_replaced_data:
+            # The scan covers only the objects that this hub references.
+            evictable = {each async for each, _, _ in self.bucket.names() if each in evictable}
+        for checksum in [each for each in reversed(self._pinned) if each in evictable]:
             self._mark_used(checksum, self._pinned.pop(checksum))
             self._used.move_to_end(checksum, last=False)
         await self._evict()
@@ -145,7 +152,10 @@ class HybridStorage:
         while self._size > self.size_max and self._used and self.may_evict():
             checksum, size = self._used.popitem(last=False)
             self._size -= size
-            await self._local.drop(checksum)
+            if checksum in self.damage:  # the repair of the bucket needs this copy
+                self._pinned[checksum] = size
+            else:
+                await self._local.drop(checksum)
 
     async def redirect(self, checksum: bytes) -> str | None:
         """Return a presigned download URL, or None if this node must serve the object."""

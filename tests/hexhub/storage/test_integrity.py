@@ -134,6 +134,35 @@ async def test_hybrid_cache_never_evicts_the_only_copy(tmp_path, s3_server):
         assert not list(folder.glob("??/*"))
 
 
+async def test_hybrid_cache_retains_the_objects_of_a_replaced_hub(tmp_path, s3_server):
+    folder, bucket = tmp_path / "data/storage", await buckets.make_bucket(s3_server)
+    plant(folder, b"only the replaced hub references this")
+    before = list(folder.glob("??/*"))
+    (replaced := tmp_path / "data/replaced-1").mkdir()
+    async with operated(tmp_path, **settings(s3_server, bucket.name, "hybrid")) as node:
+        node.hub.hub.storage.size_max = 0
+        assert (await node("storage", "verify")).code == 0
+        assert list(folder.glob("??/*")) == before
+
+        replaced.rmdir()
+        assert (await node("storage", "verify")).code == 0
+        assert not list(folder.glob("??/*"))
+
+
+async def test_hybrid_cache_retains_an_object_that_the_bucket_lost(tmp_path, s3_server):
+    folder, bucket = tmp_path / "data/storage", await buckets.make_bucket(s3_server)
+    async with operated(tmp_path, **settings(s3_server, bucket.name, "hybrid")) as node:
+        storage, lost = node.hub.hub.storage, await publish(node.hub, "acorn")
+        await storage.bucket.erase(hashlib.sha256(lost).digest())
+        assert (await node("storage", "verify")).code == 7
+        storage.size_max = 0
+        await publish(node.hub, "birch")
+
+        assert "1 repaired, 0 damaged" in (await node("storage", "verify", "--repair")).out
+        assert (await node("storage", "verify")).code == 0
+        assert not list(folder.glob("??/*"))
+
+
 async def test_known_outage_does_not_wait_for_the_bucket(s3_server, monkeypatch):
     monkeypatch.setattr(s3, "OUTAGE_WAIT_S", 0)
     storage = await s3.S3Storage.connect(await buckets.make_bucket(s3_server))
