@@ -1,26 +1,20 @@
 """Online, resumable migration of all objects from one storage to another.
 
-Existing objects are skipped; copied ones are read back from the target and compared.
+Copies are read back from the target and compared. An existing object is skipped if it has the right
+size, and in a directory also the right checksum: a repeated run does not download a whole bucket.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Protocol
 
-from hexhub.errors import HubError
+from hexhub.errors import HubError, NotFound
 from hexhub.storage import Storage
+from hexhub.storage.damage import Damaged
 from hexhub.storage.spool import Spool
-
-
-class MigratableStorage(Storage, Protocol):
-    """A storage that can report which objects it is missing."""
-
-    async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
-        """Return the checksums that are not stored."""
-        ...
 
 
 @dataclass
@@ -35,8 +29,8 @@ class Report:
 
 
 async def migrate(
-    source: MigratableStorage,
-    target: MigratableStorage,
+    source: Storage,
+    target: Storage,
     spool: Spool,
     progress: Callable[[Report], None],
     *,
@@ -47,7 +41,7 @@ async def migrate(
     report = Report(wanted=len(names))
     for checksum, size, _ in names:
         try:
-            if not await target.missing([checksum]):
+            if await _is_present(target, checksum, size):
                 report.there += 1
             else:
                 blob = await source.open(checksum)
@@ -56,7 +50,7 @@ async def migrate(
                         raise HubError("the object in the source is damaged")
                     await target.put(spooled)
                 if read_back:
-                    await _compare(target, checksum)
+                    await _read_back(target, checksum)
                 report.copied += 1
                 report.copied_bytes += size
         except (HubError, OSError) as error:
@@ -65,10 +59,29 @@ async def migrate(
     return report
 
 
+async def _is_present(target: Storage, checksum: bytes, size: int) -> bool:
+    try:
+        if (await target.open(checksum)).size != size:
+            await _compare(target, checksum)  # the source may be the damaged one
+    except (NotFound, Damaged):
+        return False
+    return True
+
+
+async def _read_back(target: Storage, checksum: bytes) -> None:
+    """Verify a new copy, and delete it on failure, or the next run would count it as present."""
+    try:
+        await _compare(target, checksum)
+    except Damaged:
+        with suppress(HubError, OSError):
+            await target.erase(checksum)
+        raise
+
+
 async def _compare(target: Storage, checksum: bytes) -> None:
     blob = await target.open(checksum)
     digest = hashlib.sha256()
     async for chunk in blob.chunks(0, blob.size):
         digest.update(chunk)
     if digest.digest() != checksum:
-        raise HubError("the copy in the target does not match its checksum")
+        raise Damaged("the copy in the target does not match its checksum")

@@ -70,10 +70,31 @@ async def test_what_failed_is_named_and_brought_by_the_next_run(
         faults.flip = False
         rotten.write_bytes(sound)
         report = await migrate(fresh, bucket, spool, ignore)
-        assert report.failed == {}
+        assert (report.failed, report.there, report.copied) == ({}, 0, 3)
         assert await read(bucket, sums[0]) == sound
         await bucket.close()
         await fresh.close()
+
+
+async def test_damaged_object_in_the_target_is_replaced(
+    s3_server: str, local: LocalStorage, tmp_path: Path
+) -> None:
+    spool, body = Spool(tmp_path / "spool"), b"intact" * 100
+    checksum = await put(local, spool, body)
+    bucket = await S3Storage.connect(await buckets.make_bucket(s3_server))
+    await bucket.upload(replace(spool.small(body[:5]), checksum=checksum))
+    assert (await migrate(local, bucket, spool, ignore)).copied == 1
+
+    file = tmp_path / "storage" / checksum.hex()[:2] / checksum.hex()
+    file.write_bytes(body[:5])
+    assert (await migrate(local, bucket, spool, ignore)).there == 1
+
+    file.write_bytes(body[::-1])
+    reopened = LocalStorage(tmp_path / "storage")
+    assert (await migrate(bucket, reopened, spool, ignore)).copied == 1
+    assert file.read_bytes() == body
+    await reopened.close()
+    await bucket.close()
 
 
 @pytest.mark.parametrize("to", ["s3", "local"])
