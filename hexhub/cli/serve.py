@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ctypes
 import gc
+import os
 import sys
 from dataclasses import asdict
 
@@ -12,6 +14,9 @@ from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.errors import CannotStart
 from hexhub.local.ownership import restore_ownership
 from hexhub.storage.s3_client import check_extra
+
+M_ARENA_MAX = -8
+"""From glibc's malloc.h."""
 
 
 @click.command()
@@ -45,6 +50,7 @@ def serve(
     # Beside a busy thread, the event loop waits this long for the interpreter lock after every
     # system call. The default is 5 ms.
     sys.setswitchinterval(0.001)
+    _limit_malloc_arenas()
     # Imported here: no other command needs the server, and all should start quickly.
     import uvloop
 
@@ -64,6 +70,13 @@ def serve(
         # A plain-text error line would break consumers of the JSON log.
         log.error("node failed to start", reason=str(error))
         sys.exit(1)
+
+
+def _limit_malloc_arenas() -> None:
+    """glibc gives each thread an arena, which retains megabytes after one large buffer is freed."""
+    mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
+    if mallopt is not None and "MALLOC_ARENA_MAX" not in os.environ:
+        mallopt(M_ARENA_MAX, 2)
 
 
 def _show_migration_plan(options: Options, as_json: bool) -> None:
