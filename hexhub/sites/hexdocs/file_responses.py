@@ -51,7 +51,8 @@ TYPES = {
     "webmanifest": "application/manifest+json",
 }
 OCTETS = "application/octet-stream"
-HASHED = re.compile(r"-[0-9A-Fa-f]{8,}\.[a-z0-9]+$")
+HASHED = re.compile(r"-[0-9A-Fa-f]{8,}\.(?:js|css|woff2?)$")
+"""Assets named by a content hash. In the name of a page or image, such digits are often a date."""
 SANDBOX = (
     "sandbox allow-scripts allow-forms allow-popups allow-popups-to-escape-sandbox "
     "allow-downloads allow-modals; form-action {forms}"

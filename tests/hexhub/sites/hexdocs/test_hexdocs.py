@@ -129,6 +129,14 @@ async def test_hashed_assets_are_kept_for_ever_and_pages_briefly(ecto: Person) -
     assert page.headers["Link"].endswith('/docs/ecto/>; rel="canonical"')
 
 
+async def test_a_date_in_a_file_name_is_not_a_content_hash(mara: Person) -> None:
+    files = {"notes-20260101.html": b"<p>notes", "diagram-20260101.png": b"png"}
+    await publish(mara, "ecto", "1.0.0", **files)
+    for name in files:
+        response = await mara.get(f"/docs/ecto/{name}")
+        assert response.headers["Cache-Control"] == "public, max-age=60"
+
+
 async def test_a_page_that_is_missing_offers_other_versions(ecto: Person) -> None:
     answer = await ecto.get("/docs/ecto/9.9.9/")
     assert answer.status == 404
