@@ -35,10 +35,10 @@ LOOKUP_BATCH = 200
 _URL = (
     rb"https?://(?:(?P<subdomain>[\w-]{1,255}+)\.)?"
     rb"(?P<site>hexdocs\.pm|hex\.pm/packages|hex\.pm/preview)"
-    rb"""(?P<path>/[^"'?#\s()<>]*+)?(?=["'?#)\s])"""
+    rb"""(?P<path>/[^"'?#\s()<>]*+)?(?=["'?#)>\s])"""
 )
 HTML = re.compile(rb"""(?P<prefix>href=["'])""" + _URL)
-MARKDOWN = re.compile(rb"(?P<prefix>\]\(|\]: )" + _URL)
+MARKDOWN = re.compile(rb"(?P<prefix>\]\(|\]: |<)" + _URL)
 _NAME = re.compile(r"[A-Za-z0-9_]{1,255}")
 
 

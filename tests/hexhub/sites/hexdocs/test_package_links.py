@@ -58,7 +58,12 @@ async def _release(user, repository, name, page=None, **metadata):
 
 @pytest.mark.parametrize(
     ("file", "syntax"),
-    [("index.html", '<a href="{}">'), ("index.html", "<a href='{}'>"), ("page.md", "[a]({})")],
+    [
+        ("index.html", '<a href="{}">'),
+        ("index.html", "<a href='{}'>"),
+        ("page.md", "[a]({})"),
+        ("page.md", "<{}>"),
+    ],
 )
 async def test_link_forms(hub, mara, file, syntax):
     await hub.organization("acme", mara)
