@@ -186,14 +186,17 @@ def parse_approvals(typed: str) -> object:
     return int(typed) if typed.isascii() and typed.isdigit() and len(typed) < 3 else typed
 
 
+def has_private_rules(view: View, repository: str, package: str) -> bool:
+    """Whether a private package has rules. They outlive its last release and stay editable."""
+    return repository != PUBLIC and view.get(PublishingRules, repository, package) is not None
+
+
 def _existing(view: View, repository: str, package: str) -> PublishingRules:
-    if package and view.get(Package, repository, package) is None:
-        # The rules of a private package outlive its last release, and can still be changed.
-        rules = view.get(PublishingRules, repository, package)
-        if rules is None or repository == PUBLIC:
-            raise NotFound
-        return rules
-    return get_rules(view, repository, package) if package else find(view, repository)
+    if not package:
+        return find(view, repository)
+    if not (view.get(Package, repository, package) or has_private_rules(view, repository, package)):
+        raise NotFound
+    return get_rules(view, repository, package)
 
 
 def _with_approvals(

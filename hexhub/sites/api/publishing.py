@@ -59,7 +59,9 @@ def _require_full_owner(call: Call) -> str:
     where, name = repository(call), call.path["name"]
     with call.hub.store.view() as view:
         permissions.require_credentials(call.actor)
-        packages.find(view, call.actor, where, name)
+        visible = permissions.may_see(view, call.actor, where)
+        if not (visible and publishing_rules.has_private_rules(view, where, name)):
+            packages.find(view, call.actor, where, name)
         permissions.require_owner(view, call.actor, where, name, "full")
     return name
 

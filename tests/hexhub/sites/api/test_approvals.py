@@ -281,3 +281,16 @@ async def test_a_page_shows_what_changed_and_takes_the_decision(
     assert "a.ex" in (await browser.get("/staged/acme/core/1.1.0?find=nothing")).text
     done = await browser.submit(page, "/staged/acme/core/1.1.0", act="approve")
     assert (done.status, done.location) == (303, "/packages/acme/core/1.1.0")
+
+
+async def test_rules_stay_editable_after_the_last_release_is_reverted(
+    hub: TestHub, mara: Person
+) -> None:
+    await ask(hub, 2, name="core")
+    assert (await mara.delete("/api/repos/acme/packages/core/releases/1.0.0")).status == 204
+    path = "/api/repos/acme/packages/core/publishing"
+    changed = await mara.request("PATCH", path, json={"secret_scan_ignore": ["test/**"]})
+    assert changed.status == 200
+    assert (await mara.get(path)).value["approvals"] == 2
+    assert (await mara.get(path.replace("core", "other"))).status == 404
+    assert (await (await hub.user("stranger")).get(path)).status == 404
