@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -21,3 +23,11 @@ def test_memory_and_descriptors_stay_flat_under_load(tmp_path: Path) -> None:
     settled = rows[len(rows) // 5 :]
     assert max(row.memory for row in settled) < settled[0].memory + GROWTH_MB
     assert max(row.descriptors for row in settled) < settled[0].descriptors + GROWTH_DESCRIPTORS
+
+
+@pytest.mark.long
+def test_a_cluster_serves_every_request_of_the_soak_mix():
+    command = [sys.executable, "-m", "bench.cluster_soak", "--minutes", "0.5"]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
+    assert "| n0 | n1 | n2 | r0 |" in result.stdout
