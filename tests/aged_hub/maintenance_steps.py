@@ -100,6 +100,7 @@ async def change_membership(site: Site) -> None:
         await reopening(second, second.operator("POST", "/cluster/join", target, writes=False))
         await is_member(second)
         await site.operator("POST", "/cluster/members/second/demote?wait=300")
+        await is_member(second)  # the leader commits a demotion without waiting for the replica
         await reopening(second, second.operator("POST", "/tables/rebuild", writes=False))
         await is_member(second)
         await site.operator("POST", "/cluster/members/second/promote?wait=300")
