@@ -20,8 +20,10 @@ def test_a_replica_rejoins_and_follows_a_missed_key_rotation(tmp_path, expiry, v
 
     with ExitStack() as stack:
         shared = {"CLUSTER_EXPECT": "1", "HEXHUB_REPLICA_EXPIRY": expiry}
-        (voter,) = members.start(tmp_path, 1, **shared)
+        voters = members.start(tmp_path, 1, **shared)
+        (voter,) = voters
         stack.callback(voter.kill)
+        voters.wait_until_healthy()
         voter.create_user("mara")
         shared |= {key: voter.environment[key] for key in ("CLUSTERING_ENABLED", "CLUSTER_NODES")}
         replica = MemberNode(tmp_path / "r0", "r0", shared | {"CLUSTER_ROLE": "replica"})
@@ -36,5 +38,5 @@ def test_a_replica_rejoins_and_follows_a_missed_key_rotation(tmp_path, expiry, v
         voter.command("signing-key", "rotate", "--yes")
         replica.start()
         until(lambda: replica.healthy_among(2) and voter.healthy_among(2), "the replica rejoins")
-        assert replica.state()["role"] == "replica"
+        until(lambda: replica.state().get("role") == "replica", "it has caught up")
         until(lambda: registry(replica) == registry(voter), "the new signature")
