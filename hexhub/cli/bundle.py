@@ -57,7 +57,9 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
     stale = [
         {"path": row["path"], "checked_at": row["checked_at"], "why": result["why"]}
         for row in rows
-        if (result := refreshed.get(row["path"])) and result["status"] == "stale"
+        if (result := refreshed.get(row["path"]))
+        and result["status"] != "obsolete"
+        and result["why"]
     ]
     _backdate_lists(rows, refreshed)
     manifest = {"format": FORMAT, "files": rows, "stale": stale, "removed": _removals(options)}

@@ -11,11 +11,17 @@ from hexhub.mirror.prefetch import FileResult, wait_for_download
 if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
 
+DROPPED = (
+    "it no longer lists an advisory or security retirement, and may be outdated; "
+    "export again after {until:%Y-%m-%d %H:%M} UTC"
+)
+
 
 async def refresh(mirror: Mirror, path: str) -> FileResult:
     """Revalidate a cached file. The status is `current`, `stale` or `obsolete`.
 
-    An obsolete file is not exported: its name is withheld, or the upstream no longer lists it.
+    An obsolete file is not exported: its name is withheld, or the upstream no longer lists it. A
+    current file has a reason if the export must warn about it.
     """
     folder, _, file = path.partition("/")
     is_list = builds.is_list(file) or installs.is_list(file)
@@ -35,7 +41,11 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
         if unlisted:
             return FileResult(path, "obsolete", "its name is withheld")
         return FileResult(path, "stale", str(error))
-    if copy.state != "stale":
-        return FileResult(path, "current")
-    offline = mirror.upstream.settings.offline
-    return FileResult(path, "stale", "offline mode" if offline else "revalidation failed")
+    if copy.state == "stale":
+        offline = mirror.upstream.settings.offline
+        return FileResult(path, "stale", "offline mode" if offline else "revalidation failed")
+    retained = copy.row.retained
+    if retained is not None and mirror.now() < retained.until:
+        # An export has only the signed entry, which may be a replay.
+        return FileResult(path, "current", DROPPED.format(until=retained.until))
+    return FileResult(path, "current")

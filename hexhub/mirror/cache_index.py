@@ -33,6 +33,8 @@ ATTEMPTS_MAX = 720
 """Retry limit of one flush task. The next write starts a new task."""
 WAITING_MAX = 20_000
 BATCH_MAX = 500
+RETAINED_BYTES_MAX = 64 * 1024
+"""Retained flags per batch. They are the only part of a row that grows with a package."""
 ROWS_AT_ONCE = 200
 USE_EVERY = timedelta(hours=1)
 
@@ -256,7 +258,7 @@ class CacheIndex:
     async def _write_batch(self) -> bool:
         try:
             try:
-                await self._write_rows(dict(islice(self._waiting.items(), BATCH_MAX)))
+                await self._write_rows(self._next_batch())
             except DiskFull:
                 if await self._write_evictions():
                     return True
@@ -270,6 +272,15 @@ class CacheIndex:
             structlog.get_logger().warning("cache index write failed; will retry", error=str(error))
             return False
         return True
+
+    def _next_batch(self) -> dict[str, RowChange]:
+        batch, size = {}, 0
+        for path, change in islice(self._waiting.items(), BATCH_MAX):
+            batch[path] = change
+            size += len(change.row.retained.entry) if change.row and change.row.retained else 0
+            if size > RETAINED_BYTES_MAX:
+                break
+        return batch
 
     async def _write_evictions(self) -> bool:
         """Write only evictions, so that garbage collection can free a full disk."""

@@ -25,15 +25,18 @@ from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fetch_coordinator import SERVING_PEER, FetchCoordinator, ValidatedFile
 from hexhub.mirror.rejected_lists import RejectedLists
 from hexhub.mirror.upstream import SMALL, Fetched, Site, Upstream
-from hexhub.schema import CachedFile
+from hexhub.schema import CachedFile, RetainedFlags
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
 
 T = TypeVar("T")
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
-Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[None]]
-"""Verifies a fetched file, given the cached one. Raises BadUpstreamResponse."""
+Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[RetainedFlags | None]]
+"""Verifies a fetched file, given the cached one. Raises BadUpstreamResponse.
+
+For a package, it returns the flags that the new row retains.
+"""
 Removed: TypeAlias = Callable[[CachedFile, NotFound], Awaitable[bool]]
 """Confirms that the upstream removed a missing file and, if so, evicts related files."""
 
@@ -455,12 +458,12 @@ class FileCache:
                 self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
                 return old
             try:
-                await kind.verify(path, fetched, old)
+                retained = await kind.verify(path, fetched, old)
             except BadUpstreamResponse as error:
                 if kind.is_list:
                     self._rejected.add(path, fetched, error)
                 raise
-            row = await self._store_and_index(path, fetched, old, early)
+            row = await self._store_and_index(path, fetched, old, early, retained=retained)
             if lost and old is not None:
                 self._storage.damage.discard(old.checksum)
             return row
@@ -516,6 +519,7 @@ class FileCache:
         old: CachedFile | None,
         settle: Callable[[CachedFile], None] | None = None,
         at: datetime | None = None,
+        retained: RetainedFlags | None = None,
     ) -> CachedFile:
         """Store a verified file. Call `settle` first if the file can be served from memory."""
         row = CachedFile(
@@ -525,6 +529,7 @@ class FileCache:
             upstream=self._upstream.settings.urls["repo"],
             etag=fetched.etag,
             fetched_at=at or self.now(),
+            retained=retained,
         )
         # Backpressure: if storage is slower than the upstream, wait instead of filling memory.
         early = settle is not None and self.landing < PENDING_STORES_MAX

@@ -77,7 +77,7 @@ class ListPoller:
     async def confirmation(self, path: str) -> ValidatedFile | None:
         """Return a cached package and the time of the lists, if current lists confirm it."""
         row = self._files.index.get(path) if self.is_current else None
-        if row is None:
+        if row is None or row.retained is not None:  # only a revalidation ends retained flags
             return None
         agreement = await self.agreement(row, remember=True)
         if agreement is None or not agreement.confirms(self._files.cache.checked_at(row)):

@@ -161,7 +161,7 @@ class Mirror:
     async def package(
         self, name: str, *, newer_than: datetime | None = None, trust_lists: bool = False
     ) -> tuple[CacheResult, wire.RegistryPackage]:
-        """A package as the upstream signed it, and its decoded content.
+        """Return a package as the upstream signed it, and its content with any retained flags.
 
         Downloads pass `trust_lists`: a copy that the polled lists confirm is not revalidated, and a
         slow upstream is not awaited. The lists do not show every change, so checks must not use it.
@@ -178,7 +178,7 @@ class Mirror:
                 listed=await self.poller.confirmation(path) if trust_lists else None,
             )
 
-        return await self.mirrored.read(find, lambda copy: self.verified.read_package(copy.row))
+        return await self.mirrored.read(find, lambda copy: self.verified.read_flagged(copy.row))
 
     def count_hits(self, key: str, state: str, times: int) -> None:
         """Count the responses that the response cache sent for a file, if it is this upstream's."""

@@ -83,7 +83,7 @@ class ReleaseStatuses:
         """Return a package's cached registry entry; None if it is missing or unreadable."""
         row = self._mirror.copies.get(f"packages/{name}")
         try:
-            return await self._mirror.verified.read_package(row) if row else None
+            return await self._mirror.verified.read_flagged(row) if row else None
         except HubError:
             return None
 

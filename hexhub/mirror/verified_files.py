@@ -15,6 +15,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
+import structlog
 from cachetools import LRUCache
 
 from hexhub.derived.single_flight import SingleFlight
@@ -22,14 +23,14 @@ from hexhub.errors import BadUpstreamResponse, HubError, Unreachable
 from hexhub.formats import registry as wire
 from hexhub.formats.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.tarball import TARBALL_SIZE_MAX
-from hexhub.mirror import verification
+from hexhub.mirror import retained_flags, verification
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.signed_lists import SignedLists
 from hexhub.mirror.upstream import SMALL, Fetched
 from hexhub.mirror.upstream_removals import UpstreamRemovals
-from hexhub.schema import CachedFile
+from hexhub.schema import CachedFile, RetainedFlags
 from hexhub.storage import open_referenced
 
 if TYPE_CHECKING:
@@ -45,6 +46,8 @@ OFF_LOOP_SIZE = 16 * 1024
 """Bodies above this many bytes are inflated and read on a thread."""
 DECODED_MAX = 2000
 """Size of the cache of decoded packages."""
+FLAGGED_MAX = 100
+"""Size of the cache of packages with retained flags."""
 REFETCH_INTERVAL = timedelta(seconds=5)
 """Minimum interval between refetches of an entry or list that does not match a requested file."""
 
@@ -68,6 +71,7 @@ class VerifiedFiles:
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
         self._downloaded: LRUCache[str, bytes] = LRUCache(DECODED_MAX)
         """The checksum of each package's latest verified download."""
+        self._flagged = LRUCache[tuple[bytes, RetainedFlags], wire.RegistryPackage](FLAGGED_MAX)
         self._lists: dict[str, tuple[bytes, ListEntries]] = {}
         self._reading = SingleFlight[bytes]()
         self._decoding = SingleFlight[wire.RegistryPackage]()
@@ -114,8 +118,10 @@ class VerifiedFiles:
         payload = verification.verify_signature(body, self.public_key)
         return verification.verify_package(payload, name, self._repository)
 
-    async def _verify_package(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
-        """Reject a rollback, record removals, and evict republished tarballs."""
+    async def _verify_package(
+        self, path: str, fetched: Fetched, old: CachedFile | None
+    ) -> RetainedFlags | None:
+        """Reject a rollback, record removals, evict republished tarballs, and retain flags."""
         name = path.removeprefix("packages/")
         new = await self._if_large(lambda: self.unseal_package(fetched.read(), name), fetched.size)
         before = None
@@ -128,6 +134,19 @@ class VerifiedFiles:
             await self.removals.record_changes(old, before, new)
         self._remember(fetched.checksum, new)
         self._downloaded[name] = fetched.checksum
+        if old is None:
+            return None
+        now = self.cache.now()
+        retained = await self._if_large(
+            lambda: retained_flags.update(old.retained, before, new, now), fetched.size
+        )
+        if retained is not None and retained != old.retained:
+            structlog.get_logger().warning(
+                "upstream dropped an advisory or security retirement; retaining it",
+                package=name,
+                until=retained.until.isoformat(timespec="seconds"),
+            )
+        return retained
 
     async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         before = listed = None
@@ -213,6 +232,24 @@ class VerifiedFiles:
         return await self._decoding.run(
             (row.path, row.checksum, remember), lambda: self._decode_package(row, remember=remember)
         )
+
+    async def read_flagged(self, row: CachedFile) -> wire.RegistryPackage:
+        """Like `read_package`, with the row's retained flags. Checks and pages must use this."""
+        package, retained = await self.read_package(row), row.retained
+        if retained is None:
+            return package
+        if self.removals.validated_at(row) >= retained.until:
+            # Other members do not know of this validation, and may have cached responses.
+            if self.index.get(row.path) == row:
+                self.index.put(msgspec.structs.replace(row, retained=None))
+            return package
+        key = (row.checksum, retained)
+        flagged = self._flagged.get(key)
+        if flagged is None:
+            flagged = self._flagged[key] = await self._if_large(
+                lambda: retained_flags.apply(package, retained), row.size
+            )
+        return flagged
 
     async def _decode_package(self, row: CachedFile, *, remember: bool) -> wire.RegistryPackage:
         body, name = await self.read(row), row.path.removeprefix("packages/")

@@ -63,6 +63,7 @@ class MergedRepository:
         offered = await self._mirror.offline.installable(name)
         source = (
             copy.row.checksum,
+            copy.row.retained,
             offered,
             self._mirror.active_rules.changes,
             package.licenses,
@@ -93,7 +94,7 @@ class MergedRepository:
         releases = [
             one for one in left.package.releases if offered is None or one.version in offered
         ]
-        if len(releases) == len(package.releases):
+        if len(releases) == len(package.releases) and copy.row.retained is None:
             # Reuse the upstream's payload to preserve unknown fields.
             payload = await self._mirror.verified.payload(copy.row)
         else:

@@ -36,7 +36,7 @@ from hexhub.schema.credentials import (
 from hexhub.schema.downloads import Downloads, DownloadTotal
 from hexhub.schema.hub_config import AppliedFile, AppliedPart, ApplyStep, SetUpChange, SetUpPart
 from hexhub.schema.jobs import Author, Job, OperationLock, PendingOperation
-from hexhub.schema.mirror import CachedFile, CachedFileUse, UpstreamRemoval
+from hexhub.schema.mirror import CachedFile, CachedFileUse, RetainedFlags, UpstreamRemoval
 from hexhub.schema.operations import KnownNetwork, Mail, Setting, ShortUrl
 from hexhub.schema.packages import (
     Owner,
@@ -157,6 +157,7 @@ __all__ = [
     "Removed",
     "Requirement",
     "ReservedName",
+    "RetainedFlags",
     "Retention",
     "Retirement",
     "Revocation",

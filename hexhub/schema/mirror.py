@@ -5,7 +5,18 @@ from __future__ import annotations
 from datetime import datetime
 
 from cluster import Record
-from hexhub.schema.base import schema
+from hexhub.schema.base import Value, schema
+
+
+class RetainedFlags(Value, kw_only=True):
+    """The advisories and security retirements that a package's registry entry stopped listing.
+
+    `entry` is a zlib-compressed registry payload. It applies until the upstream confirms the
+    registry entry at or after `until`.
+    """
+
+    entry: bytes
+    until: datetime
 
 
 @schema.table("kept", key=("path",))
@@ -30,6 +41,7 @@ class CachedFile(Record, kw_only=True):
     removed_at: datetime | None = None
     confirmed_at: datetime | None = None
     validated_at: datetime | None = None
+    retained: RetainedFlags | None = None
 
 
 @schema.table("kept_uses", key=("path",))

@@ -158,7 +158,7 @@ async def test_replay_does_not_erase_a_retirement(staff: Staff, omits_latest: bo
         retired.append("1.2.0")
     for version in retired:
         path = f"/api/packages/pine/releases/{version}/retire"
-        await pair.author.post(path, {"reason": "security", "message": "leaks"})
+        await pair.author.post(path, {"reason": "invalid", "message": "does not compile"})
 
     async def is_retired_later() -> bool:
         await staff.later("/packages/pine")

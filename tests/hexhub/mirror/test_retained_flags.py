@@ -1,0 +1,161 @@
+"""An advisory or security retirement that the upstream stops listing applies for another day."""
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import msgspec
+import pytest
+import pytest_asyncio
+
+from hexhub.formats import registry as wire
+from hexhub.mirror import cache_export, cache_index, retained_flags
+from hexhub.schema import CachedFile, RetainedFlags
+from tests.hexhub.domain.catalog.test_advisories import put
+from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.repositories.test_merged import read
+from tests.hexhub.repositories.test_rules import rule
+
+NOW = datetime(2030, 1, 1, tzinfo=UTC)
+HOUR = timedelta(hours=1)
+LOW = wire.Advisory("GHSA-1", "first", "", "", wire.Severity.LOW)
+CRITICAL = wire.Advisory("GHSA-2", "second", "", "", wire.Severity.CRITICAL, aliases=("CVE-2",))
+SECURITY = wire.Retired(wire.RetirementReason.SECURITY, "leaks")
+DEPRECATED = wire.Retired(wire.RetirementReason.DEPRECATED)
+TARBALL = "/tarballs/acorn-1.0.0.tar"
+RATED_LOW = {"severity": [], "database_specific": {"severity": "LOW"}}
+
+
+def entry(*advisories, retired=None, version="1.0.0"):
+    indexes = tuple(range(len(advisories)))
+    release = wire.RegistryRelease(version, bytes(32), retired=retired, advisory_indexes=indexes)
+    return wire.RegistryPackage("acorn", "hexpm", (release,), advisories)
+
+
+def ratings(package, retained):
+    package = retained_flags.apply(package, retained)
+    found = (package.advisories[i] for i in package.releases[0].advisory_indexes)
+    return sorted((each.id, each.severity or 0) for each in found)
+
+
+@pytest.mark.parametrize(
+    "new",
+    [
+        entry(),
+        entry(LOW),
+        entry(LOW, replace(CRITICAL, severity=wire.Severity.LOW)),
+        entry(LOW, replace(CRITICAL, severity=None)),
+    ],
+)
+def test_dropped_or_lowered_advisory_is_retained(new):
+    retained = retained_flags.update(None, entry(LOW, CRITICAL), new, NOW)
+    assert retained.until == NOW + 24 * HOUR
+    assert {("GHSA-1", 1), ("GHSA-2", 4)} <= set(ratings(new, retained))
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        (entry(LOW), entry(CRITICAL, LOW)),
+        (entry(CRITICAL), entry(replace(CRITICAL, id="CVE-2", aliases=()))),
+        (entry(replace(LOW, severity=None)), entry(LOW)),
+        (entry(LOW), entry(version="2.0.0")),
+        (entry(retired=DEPRECATED), entry()),
+        (entry(retired=SECURITY), entry(retired=replace(SECURITY, message="other"))),
+    ],
+)
+def test_other_changes_retain_nothing(old, new):
+    assert retained_flags.update(None, old, new, NOW) is None
+
+
+@pytest.mark.parametrize("retired", [None, DEPRECATED])
+def test_security_retirement_is_retained_and_states_its_expiry(retired):
+    new = entry(retired=retired)
+    retained = retained_flags.update(None, entry(retired=SECURITY), new, NOW)
+    assert retained_flags.apply(new, retained).releases[0].retired == replace(
+        SECURITY, message="leaks (no longer listed upstream; applies until 2030-01-02 00:00 UTC)"
+    )
+
+
+def test_only_a_newly_dropped_flag_extends_the_period():
+    retained = retained_flags.update(None, entry(LOW, CRITICAL), entry(LOW), NOW)
+    for old in (entry(LOW), None):
+        assert retained_flags.update(retained, old, entry(LOW), NOW + HOUR) == retained
+        assert retained_flags.update(retained, old, entry(LOW), NOW + 24 * HOUR) is None
+        assert retained_flags.update(retained, old, entry(LOW, CRITICAL), NOW + HOUR) is None
+    both = retained_flags.update(retained, entry(LOW), entry(), NOW + HOUR)
+    assert (both.until, ratings(entry(), both)) == (NOW + 25 * HOUR, [("GHSA-1", 1), ("GHSA-2", 4)])
+    one = retained_flags.update(retained, entry(LOW), entry(), NOW + 24 * HOUR)
+    assert ratings(entry(), one) == [("GHSA-1", 1)]
+
+
+@pytest_asyncio.fixture
+async def replayed(pair):
+    """A mirror that saw a second, high advisory, and then received the entry from before it."""
+    mirror = pair.hub.hub.mirror
+    mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
+    for version in ("1.0.0", "1.2.0"):
+        await pair.publish("acorn", version)
+    await rule(pair, "advisory", value="high")
+    await put(pair.upstream, advisory(id="GHSA-1", aliases=[], **RATED_LOW))
+    assert (await pair.get(TARBALL)).status == 200
+    old = (await pair.get("/packages/acorn")).body
+    await put(pair.upstream, advisory(id="GHSA-2"))
+    assert await later(pair, HOUR) == 403
+    pair.between.replayed["/packages/acorn"] = old
+    await later(pair, HOUR)
+    assert (await pair.get("/packages/acorn")).body == old
+    return pair
+
+
+async def later(pair, delay):
+    pair.hub.clock.ahead += delay
+    await pair.hub.hub.mirror.package("acorn")
+    return (await pair.get(TARBALL)).status
+
+
+async def merged_advisories(pair):
+    package = wire.decode_package(await read(pair, "/repo/packages/acorn"))
+    return [each.version for each in package.releases], {each.id for each in package.advisories}
+
+
+async def test_replay_does_not_erase_a_second_advisory(replayed):
+    mirror = replayed.hub.hub.mirror
+    assert (await replayed.get(TARBALL)).status == 403
+    assert await merged_advisories(replayed) == (["1.2.0"], {"GHSA-1", "GHSA-2"})
+    for status in (
+        await mirror.releases.lookup("acorn", "1.0.0"),
+        await mirror.releases.cached("acorn", "1.0.0"),
+    ):
+        found = {status.package.advisories[i].id for i in status.release.advisory_indexes}
+        assert found == {"GHSA-1", "GHSA-2"}
+    assert "export again after" in (await cache_export.refresh(mirror, "packages/acorn")).why
+    await mirror.copies.flush()
+    with mirror.copies.store.view() as view:
+        assert view.get(CachedFile, "packages/acorn").retained is not None
+
+
+async def test_withdrawal_takes_effect_when_the_upstream_confirms_it_a_day_later(replayed):
+    assert await later(replayed, 23 * HOUR) == 403
+    replayed.between.fault = "503"
+    assert await later(replayed, 2 * HOUR) == 403
+    replayed.between.fault = None
+    assert await later(replayed, HOUR) == 200
+    assert await merged_advisories(replayed) == (["1.0.0", "1.2.0"], {"GHSA-1"})
+    assert replayed.hub.hub.mirror.copies.get("packages/acorn").retained is None
+
+
+async def test_eviction_accepts_a_withdrawal_immediately(replayed):
+    replayed.hub.hub.mirror.mirrored.evict("packages/acorn")
+    assert (await replayed.get(TARBALL)).status == 200
+
+
+async def test_rows_with_retained_flags_are_written_in_bounded_transactions(hub):
+    index = cache_index.CacheIndex(hub.hub.store)
+    retained = RetainedFlags(entry=bytes(20_000), until=NOW)
+    row = CachedFile(path="", checksum=bytes(32), size=1, upstream="", fetched_at=NOW)
+    for number in range(100):
+        index.put(msgspec.structs.replace(row, path=f"packages/p{number}", retained=retained))
+    assert await index.flush()
+    await index.close()
+    with hub.hub.store.view() as view:
+        assert view.count(CachedFile) == 100
