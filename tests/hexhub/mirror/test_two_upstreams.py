@@ -95,6 +95,9 @@ async def test_each_mirror_has_its_own_rows_and_the_public_keys_are_plain_paths(
     copy = await both.vendor.tarball("pine", "1.0.0")
     assert (copy.state, await both.vendor.verified.read(copy.row)) == ("hit", VENDOR_BODY)
     assert paths(both.public) == paths(both.vendor) == PATHS
+    # The first use is not recorded if it is written while the file is still being stored.
+    both.vendor.copies.record_use(TARBALL, both.vendor.now() + timedelta(hours=2))
+    await both.flush()
     with both.node.hub.hub.store.view() as view:
         keys = [row.path for row in view.scan(CachedFile)]
         assert view.get(CachedFileUse, f"~acme/{TARBALL}") is not None
