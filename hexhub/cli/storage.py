@@ -186,6 +186,10 @@ def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> Non
         f"({value['copied_bytes']} bytes), {len(value['failed'])} failed"
     )
     show(value, as_json, text)
+    if not value["wanted"]:
+        where = options.config.storage_path if to == "s3" else "the bucket"
+        setting = "STORAGE_PATH" if to == "s3" else "the S3 settings"
+        click.echo(f"hexhub: {where} has no objects; check {setting}", err=True)
     for name, reason in value["failed"].items():
         click.echo(f"hexhub: {name}: {reason}", err=True)
     if value["failed"]:

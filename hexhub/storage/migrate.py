@@ -1,7 +1,7 @@
 """Online, resumable migration of all objects from one storage to another.
 
-Copies are read back from the target and compared. An existing object is skipped if it has the right
-size, and in a directory also the right checksum: a repeated run does not download a whole bucket.
+Copies are read back from the target and compared. An existing object is verified too, if possible by
+its ETag, so that a repeated run does not download a whole bucket.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from hexhub.errors import HubError, NotFound
 from hexhub.storage import Storage
 from hexhub.storage.damage import Damaged
+from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
 
 
@@ -41,7 +42,7 @@ async def migrate(
     report = Report(wanted=len(names))
     for checksum, size, _ in names:
         try:
-            if await _is_present(target, checksum, size):
+            if await _is_present(source, target, checksum, size, verify=read_back):
                 report.there += 1
             else:
                 blob = await source.open(checksum)
@@ -59,17 +60,35 @@ async def migrate(
     return report
 
 
-async def _is_present(target: Storage, checksum: bytes, size: int) -> bool:
+async def _is_present(
+    source: Storage, target: Storage, checksum: bytes, size: int, *, verify: bool
+) -> bool:
     try:
-        if (await target.open(checksum)).size != size:
+        # A directory verifies a file when it is opened.
+        in_doubt = (await target.open(checksum)).size != size
+        if not in_doubt and verify and isinstance(target, S3Storage):
+            in_doubt = not await _matches_etag(source, target, checksum)
+        if in_doubt:
             await _compare(target, checksum)  # the source may be the damaged one
     except (NotFound, Damaged):
         return False
     return True
 
 
+async def _matches_etag(source: Storage, bucket: S3Storage, checksum: bytes) -> bool:
+    """The ETag is the content's MD5, except after a multipart upload or with KMS encryption."""
+    digest = hashlib.md5(usedforsecurity=False)
+    try:
+        blob = await source.open(checksum)
+        async for chunk in blob.chunks(0, blob.size):
+            digest.update(chunk)
+    except (NotFound, Damaged):
+        return False
+    return await bucket.etag(checksum) == digest.hexdigest()
+
+
 async def _read_back(target: Storage, checksum: bytes) -> None:
-    """Verify a new copy, and delete it on failure, or the next run would count it as present."""
+    """Verify a new copy, and delete it if it is damaged."""
     try:
         await _compare(target, checksum)
     except Damaged:

@@ -584,6 +584,11 @@ class S3Storage:
     async def _delete_key(self, key: str) -> dict[str, Any]:
         return await self._request(lambda: delete_object(self._client, **self._named(key)))
 
+    async def etag(self, checksum: bytes) -> str | None:
+        """Return an object's ETag without quotes; None if it is missing. Raises Unavailable."""
+        head = await self._head(checksum)
+        return str(head.get("ETag", "")).strip('"') if head is not None else None
+
     async def _head(self, checksum: bytes) -> dict[str, Any] | None:
         try:
             found: dict[str, Any] = await self._client.head_object(

@@ -8,6 +8,7 @@ import os
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -43,7 +44,8 @@ async def test_everything_goes_to_a_bucket_and_comes_back(
     bucket = await S3Storage.connect(await buckets.make_bucket(s3_server))
     report = await migrate(local, bucket, spool, ignore)
     assert (report.wanted, report.copied, report.copied_bytes) == (7, 7, 7000)
-    again = await migrate(local, bucket, spool, ignore)
+    with patch("hexhub.storage.migrate._compare", side_effect=AssertionError("downloaded")):
+        again = await migrate(local, bucket, spool, ignore)
     assert (again.there, again.copied) == (7, 0)
     back = LocalStorage(tmp_path / "back")
     assert (await migrate(bucket, back, spool, ignore)).copied == 7
@@ -85,6 +87,10 @@ async def test_damaged_object_in_the_target_is_replaced(
     await bucket.upload(replace(spool.small(body[:5]), checksum=checksum))
     assert (await migrate(local, bucket, spool, ignore)).copied == 1
 
+    await bucket.upload(replace(spool.small(body[::-1]), checksum=checksum))
+    assert (await migrate(local, bucket, spool, ignore)).copied == 1
+    assert await read(bucket, checksum) == body
+
     file = tmp_path / "storage" / checksum.hex()[:2] / checksum.hex()
     file.write_bytes(body[:5])
     assert (await migrate(local, bucket, spool, ignore)).there == 1
@@ -106,6 +112,7 @@ async def test_the_command_does_not_write_beside_the_storage(s3_server, tmp_path
     environ |= {"DATA_DIR": str(tmp_path / "data"), "STORAGE_PATH": str(storage)}
     output = await asyncio.to_thread(run, "storage", "migrate", "--to", to, environ=environ)
     assert output.code == 0, output
+    assert "has no objects; check" in output.err
     assert (storage.parent.stat().st_mtime, list(storage.iterdir())) == (0, [])
 
 
