@@ -173,7 +173,10 @@ class Tables(ScimStorage):
         version = resources.parse_version(expected_version)
         if isinstance(resource, User):
             user = self._do(self._read(scim.find_user, id))
-            return self._put_user(resources.user_row(resource, id, version, now, user.created_at))
+            new = resources.user_row(resource, id, version, now, user.created_at)
+            if new.active is None and not user.is_active:  # only an explicit value restores access
+                new = msgspec.structs.replace(new, active=False)
+            return self._put_user(new)
         assert isinstance(resource, Group)
         before, wanted = self._do(self._read(scim.find_group, id)), self._known(resource)
         there = dict.fromkeys(self._members(id))

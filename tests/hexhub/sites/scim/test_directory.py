@@ -56,6 +56,16 @@ async def test_whoever_is_switched_off_is_refused_with_every_key_until_switched_
     assert (await directory.sign_in("mara", "1"))[1].status == 303
 
 
+async def test_update_without_active_does_not_reactivate(directory):
+    id = await directory.add("mara", "1")
+    mara = await directory.hub.key("mara", "api")
+    await directory.change(f"/Users/{id}", OFF)
+    user = (await directory.ask("GET", f"/Users/{id}")).value
+    del user["active"]
+    assert (await directory.ask("PUT", f"/Users/{id}", user)).value["active"] is False
+    assert not await works(mara)
+
+
 async def test_an_account_belongs_by_the_claim_and_never_by_name_or_address(directory):
     await directory.hub.user("mara", address="mara@acme.example")
     lena = await directory.hub.user("lena")
