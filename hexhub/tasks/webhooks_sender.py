@@ -14,6 +14,7 @@ from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
+from urllib.parse import quote, urlsplit
 
 import structlog
 from aiohttp import ClientError, ClientResponse
@@ -228,7 +229,7 @@ class WebhookSender:
         if record is None:
             return outcome(error="the event's audit record is missing")
         try:
-            url = URL(self._decrypt(hook.url).decode())
+            url = _parse_url(self._decrypt(hook.url).decode())
             secrets = [self._decrypt(each) for each in webhooks.signing_secrets(hook, at)]
         except (Malformed, ValueError):
             return outcome(error="the webhook URL cannot be decrypted with this hub's secret")
@@ -275,6 +276,13 @@ async def _read_excerpt(response: ClientResponse) -> str:
             response.close()
             break
     return bytes(body[: deliveries.RESPONSE_LENGTH_MAX]).decode("utf-8", "replace")
+
+
+def _parse_url(text: str) -> URL:
+    """Parse a URL without normalizing its query, which the receiver may have signed."""
+    query = quote(urlsplit(text).query, safe="%!$&'()*+,/:;=?@[]")
+    base = URL(text).with_query(None).with_fragment(None)
+    return URL(f"{base}?{query}", encoded=True) if query else base
 
 
 def _retry_after(response: ClientResponse, now: datetime) -> timedelta | None:

@@ -18,6 +18,7 @@ from hexhub.http.listening import bind
 class Message:
     headers: Mapping[str, str]
     body: bytes
+    target: str = ""
 
     @property
     def value(self) -> Any:
@@ -52,7 +53,9 @@ async def receiver() -> AsyncIterator[Receiver]:
     found = Receiver(f"http://127.0.0.1:{sock.getsockname()[1]}/in/secret-path")
 
     async def take(request: Request) -> Response:
-        found.messages.append(Message(request.headers.copy(), await request.read()))
+        found.messages.append(
+            Message(request.headers.copy(), await request.read(), request.raw_path)
+        )
         if found.hangs:
             await asyncio.sleep(60)
         return found.answers.pop(0) if found.answers else Response(text=found.says)

@@ -94,6 +94,15 @@ async def settled(hub: TestHub, attempts: int) -> Delivery:
     return rows(hub)[0]
 
 
+async def test_query_is_sent_as_configured(hub, mara, inbox):
+    inbox.url += "?sp=%2Ftriggers%2frun&sig=a%2Bb%3D&name=ä"
+    await added(hub, inbox)
+    async with sending(hub, "127.0.0.1"):
+        await publish(mara, "1.0.0")
+        (message,) = await inbox.until(1)
+    assert message.target == "/in/secret-path?sp=%2Ftriggers%2frun&sig=a%2Bb%3D&name=%C3%A4"
+
+
 async def test_a_publish_arrives_signed(hub: TestHub, mara: Person, inbox: Receiver) -> None:
     await added(hub, inbox)
     async with sending(hub, "127.0.0.1"):
