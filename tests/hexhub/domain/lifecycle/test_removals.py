@@ -11,6 +11,7 @@ from hexhub.domain.core import mail_queue, objects
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import organization_removal, removals
 from hexhub.errors import Invalid, NotFound
+from hexhub.mail.text import render_email
 from hexhub.schema import (
     AuditRecord,
     ExpiredRelease,
@@ -52,6 +53,9 @@ async def test_a_removed_package_is_gone_everywhere_and_reserved(
         mail = mail_queue.newest(view, 1)[0]
     assert (mail.to, mail.template) == ("mara@example.org", "package_removed")
     assert mail.values["reason"] == "malware"
+    for version, subject in (("", "Package oak"), ("1.0.0", "Version 1.0.0 of oak")):
+        values = {**mail.values, "package": "oak", "version": version}
+        assert f"{subject} was removed" in render_email(mail.template, values, "").subject
 
 
 async def test_a_removed_version_is_reserved_and_others_stay(hub: TestHub, mara: Person) -> None:
