@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from hexhub.derived.saved_values import Basis, Name as Name, SavedValues
 from hexhub.derived.table_scans import TIME_SLICE_S
+from hexhub.derived.time_slices import NotLoaded
 from hexhub.schema import Package
 
 if TYPE_CHECKING:
@@ -28,7 +29,7 @@ MANY = 1000
 class PerPackage(Generic[T]):
     """A value for each package whose key begins with `prefix`, read when first needed.
 
-    The owner reports changes with `invalidate` or `invalidate_all`.
+    The owner reports changes with `invalidate` or `invalidate_all`. `make` may raise NotLoaded.
     """
 
     def __init__(
@@ -82,8 +83,11 @@ class PerPackage(Generic[T]):
             if self._saved is not None and not self.values:
                 await self._saved.load(self._store)
             while True:
-                if self._run_slice():
-                    return
+                try:
+                    if self._run_slice():
+                        return
+                except NotLoaded as missing:
+                    await missing.load()
                 await asyncio.sleep(0)
 
     def _run_slice(self) -> bool:

@@ -1,6 +1,6 @@
 """Caches the sorted releases of large packages, so that a request does not read all of them.
 
-A change rereads only the changed rows.
+A change rereads only the changed rows. A large read runs on a thread.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 from cachetools import LRUCache
 
 from cluster import Change
-from hexhub.derived import table_scans
+from hexhub.derived import table_scans, time_slices
+from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import packages, registry
 from hexhub.domain.core import provenance
 from hexhub.formats.version import SortKey, sort_key
@@ -95,16 +96,36 @@ class ReleaseLists:
             RELEASES_MAX, lambda entry: min(len(entry.releases.all), RELEASES_MAX // 2)
         )
         self._store = store
+        self._loading = SingleFlight[None]()
         store.subscribe(self._changed)
 
-    async def load(self, repository: str, name: str) -> None:
-        """Read a large package in a thread, so that the next `get` does not block the event loop."""
+    async def get(self, repository: str, name: str) -> ReleaseList:
+        """Return a package's releases, including every change that this node has acknowledged."""
+        return await time_slices.read_one(self._store, self.get_in_slice, repository, name)
+
+    def get_in_slice(self, view: View, repository: str, name: str) -> ReleaseList:
+        """Like `get`, for a step of `time_slices` or `PerPackage`. Raises NotLoaded."""
         key = repository, name
-        if (entry := self._entries.get(key)) is not None and len(entry.changed) < THREAD_FROM:
-            return
-        with self._store.view() as view:
-            if view.get(Package, *key) is None or view.count(Release, *key) < THREAD_FROM:
-                return
+        if view.get(Package, *key) is None:  # any rows are being moved or removed
+            self._entries.pop(key, None)
+            return ReleaseList([])
+        entry = self._entries.get(key)
+        if entry is not None and not entry.changed:
+            return entry.releases
+        unread = view.count(Release, *key) if entry is None else len(entry.changed)
+        if unread >= THREAD_FROM:
+            raise time_slices.NotLoaded(lambda: self._loading.run(key, lambda: self._load(key)))
+        if entry is not None:
+            del self._entries[key]  # its size changes
+            entry = _Entry(_reread(view, key, entry), entry.changed_at)
+        else:
+            entry = _read(view, key)
+            if len(entry.releases.all) < CACHED_FROM:
+                return entry.releases
+        self._entries[key] = entry
+        return entry.releases
+
+    async def _load(self, key: tuple[str, str]) -> None:
         changes: list[Change] = []
         unsubscribe = self._store.subscribe(changes.append)
         try:
@@ -116,32 +137,15 @@ class ReleaseLists:
             self._entries[key] = entry
             for change in changes:
                 self._changed(change)
-
-    def get(self, view: View, repository: str, name: str) -> ReleaseList:
-        """Return a package's releases, including every change that this node has acknowledged."""
-        key = repository, name
-        if view.get(Package, *key) is None:  # any rows are being moved or removed
-            self._entries.pop(key, None)
-            return ReleaseList([])
-        entry = self._entries.get(key)
-        if entry is not None and not entry.changed:
-            return entry.releases
-        if entry is not None:
-            del self._entries[key]  # its size changes
-            entry = _Entry(_reread(view, key, entry), entry.changed_at)
         else:
-            entry = _read(view, key)
-            if len(entry.releases.all) < CACHED_FROM:
-                return entry.releases
-        self._entries[key] = entry
-        return entry.releases
+            self._entries.pop(key, None)
 
     def revision(self, view: View, repository: str, name: str) -> tuple[int, int]:
-        """Like `View.revision`, but for the result of `get`, which may lag behind the view."""
+        """Like `View.revision`, but for the result of `get_in_slice`, which may lag behind the view."""
         entry = self._entries.get((repository, name))
         if entry is None:
             return view.revision(Release, repository, name)
-        return len(self.get(view, repository, name).all), entry.changed_at
+        return len(self.get_in_slice(view, repository, name).all), entry.changed_at
 
     def _changed(self, change: Change) -> None:
         if change.keys is None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Awaitable, Callable, Iterable
+from typing import TYPE_CHECKING, Concatenate, ParamSpec, TypeVar
 
 from hexhub.derived.table_scans import TIME_SLICE_S
 
@@ -14,6 +14,14 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 V = TypeVar("V")
+P = ParamSpec("P")
+
+
+class NotLoaded(Exception):
+    """A step needs data that is too slow to read on the event loop. Await `load`, and repeat it."""
+
+    def __init__(self, load: Callable[[], Awaitable[object]]) -> None:
+        self.load = load
 
 
 async def gather(items: Iterable[T], *, turn_s: float = TIME_SLICE_S) -> list[T]:
@@ -28,19 +36,37 @@ async def gather(items: Iterable[T], *, turn_s: float = TIME_SLICE_S) -> list[T]
     return found
 
 
+async def read_one(
+    store: Store, make: Callable[Concatenate[View, P], V], /, *args: P.args, **kwargs: P.kwargs
+) -> V:
+    """Return the result of `make`. It is repeated in a new view if it raises NotLoaded."""
+    while True:
+        try:
+            with store.view() as view:
+                return make(view, *args, **kwargs)
+        except NotLoaded as missing:
+            await missing.load()
+
+
 async def read(
     store: Store, items: Iterable[T], make: Callable[[View, T], V], *, turn_s: float = TIME_SLICE_S
 ) -> list[V]:
-    """Return `make(view, item)` for each item. Each time slice opens a new view."""
+    """Return `make(view, item)` for each item. Each time slice opens a new view.
+
+    `make` may raise NotLoaded.
+    """
     left = iter(items)
     found: list[V] = []
     while True:
         until = time.monotonic() + turn_s
-        with store.view() as view:
-            for item in left:
-                found.append(make(view, item))
-                if time.monotonic() >= until:
-                    break
-            else:
-                return found
+        try:
+            with store.view() as view:
+                for item in left:
+                    found.append(make(view, item))
+                    if time.monotonic() >= until:
+                        break
+                else:
+                    return found
+        except NotLoaded:
+            found.append(await read_one(store, make, item))
         await asyncio.sleep(0)

@@ -174,7 +174,8 @@ async def open_hub(
             store, now
         )
         topics = TopicCounters(store)
-        own = HostedRegistry(store, key)
+        releases = ReleaseLists(store)
+        own = HostedRegistry(store, releases, key)
         stack.callback(own.close)
         passwords = Passwords()
         stack.callback(passwords.close)
@@ -185,7 +186,6 @@ async def open_hub(
         migration = await stack.enter_async_context(
             storage_sharing.enforce(config, node, files.storage, files.spool, now)
         )
-        releases = ReleaseLists(store)
         docs_search = _open_docs_search(stack, config, store, releases, files.unpacked)
         rendering = Renderer()
         stack.push_async_callback(rendering.close)

@@ -18,7 +18,7 @@ from hexhub.derived.package_values import Name, PerPackage
 from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.catalog import registry
 from hexhub.formats import envelope, registry as wire
-from hexhub.schema import Package, Release
+from hexhub.schema import Package
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
     from cluster import Store, View
+    from hexhub.derived.release_lists import ReleaseLists
 
 RUN = 256
 """Approximate number of packages in a run."""
@@ -55,9 +56,10 @@ class _Run:
 class Chunks:
     """The chunks of one repository."""
 
-    def __init__(self, store: Store, repository: str) -> None:
+    def __init__(self, store: Store, releases: ReleaseLists, repository: str) -> None:
+        self._releases = releases
         self._repository = repository
-        self.packages = PerPackage(store, _chunk, repository, changed=self._changed)
+        self.packages = PerPackage(store, self._chunk, repository, changed=self._changed)
         self._names: list[str] = []
         self._starts = [""]
         self._joined: dict[tuple[str, str], bytes] = {}
@@ -65,7 +67,7 @@ class Chunks:
 
     def persist_to(self, path: Path) -> None:
         """Persist chunks in this file, and reuse those saved before a restart."""
-        self.packages.persist_to(SavedValues(path, Chunk), _basis)
+        self.packages.persist_to(SavedValues(path, Chunk), self._basis)
 
     async def refresh(self) -> None:
         """Return once every chunk is up to date."""
@@ -78,6 +80,19 @@ class Chunks:
     def runs(self, path: str) -> list[tuple[str, bytes]]:
         """Return each run's first name and bytes, in order. Call `refresh` first."""
         return [(start, self._run(path, at)) for at, start in enumerate(self._starts)]
+
+    def _basis(self, view: View, key: Name) -> Basis:
+        """Return a chunk's input revisions. Advisory changes also update the package row."""
+        return ENCODING, *view.revision(Package, *key), *self._releases.revision(view, *key)
+
+    def _chunk(self, view: View, package: Package) -> Chunk:
+        repository, name = package.repository, package.name
+        releases = self._releases.get_in_slice(view, repository, name).all[::-1]
+        about = registry.relevant_advisories(view, repository, name, releases)
+        return Chunk(
+            wire.names_chunk(registry.names_entry(package)),
+            wire.versions_chunk(registry.versions_entry(name, releases, about)),
+        )
 
     def _run(self, path: str, at: int) -> bytes:
         start = self._starts[at]
@@ -137,18 +152,3 @@ class Chunks:
 
 def _begins_run(name: str) -> bool:
     return zlib.crc32(name.encode()) % RUN == 0
-
-
-def _basis(view: View, key: Name) -> Basis:
-    """Return a chunk's input revisions. Advisory changes also update the package row."""
-    return ENCODING, *view.revision(Package, *key), *view.revision(Release, *key)
-
-
-def _chunk(view: View, package: Package) -> Chunk:
-    repository, name = package.repository, package.name
-    releases = registry.sorted_releases(view, repository, name)
-    about = registry.relevant_advisories(view, repository, name, releases)
-    return Chunk(
-        wire.names_chunk(registry.names_entry(package)),
-        wire.versions_chunk(registry.versions_entry(name, releases, about)),
-    )

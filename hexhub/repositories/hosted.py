@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from cluster import Store
+    from hexhub.derived.release_lists import ReleaseLists
 
 T = TypeVar("T")
 
@@ -44,8 +45,9 @@ MEMO_MAX = 20_000
 
 
 class HostedRegistry:
-    def __init__(self, store: Store, key: RegistryKey) -> None:
+    def __init__(self, store: Store, releases: ReleaseLists, key: RegistryKey) -> None:
         self._store = store
+        self._releases = releases
         self._key = key
         self._executor = ThreadPoolExecutor(1, "registry")
         self._memo: LRUCache[tuple[str, str], SignedResource] = LRUCache(MEMO_MAX)
@@ -154,7 +156,7 @@ class HostedRegistry:
 
     def _chunks_of(self, repository: str) -> Chunks:
         if repository not in self._chunks:
-            self._chunks[repository] = Chunks(self._store, repository)
+            self._chunks[repository] = Chunks(self._store, self._releases, repository)
         return self._chunks[repository]
 
     def _sign(self, payload: bytes) -> SignedResource:

@@ -157,7 +157,7 @@ class Catalogue:
         assert self._day is not None
         key = package.repository, package.name
         counted = self.downloads.get(view, *key, self._day).by_period()
-        return _summarize(package, self._releases.get(view, *key), counted)
+        return _summarize(package, self._releases.get_in_slice(view, *key), counted)
 
     def _update_indexes(
         self, key: Name, before: PackageSummary | None, after: PackageSummary | None

@@ -219,8 +219,7 @@ class DocsSearch:
 
     async def _update(self, name: Name, indexed_checksum: str | None) -> None:
         """Reindex a package if its newest archive is not the indexed one."""
-        await self._releases.load(*name)
-        found = self._newest(*name)
+        found = await self._newest(*name)
         if found is None:
             if indexed_checksum is not None:
                 await self._run(lambda index: index.remove(*name))
@@ -228,12 +227,12 @@ class DocsSearch:
             self._indexed.add(name)
             await self._put(found)
 
-    def _newest(self, repository: str, package: str) -> _Source | None:
+    async def _newest(self, repository: str, package: str) -> _Source | None:
         """The documentation to index for a package: the one published here, else the newest cached one."""
+        release = (await self._releases.get(repository, package)).with_docs.latest
+        if release is not None and release.docs_checksum is not None:
+            return _Source(repository, package, release.version, release.docs_checksum)
         with self._store.view() as view:
-            release = self._releases.get(view, repository, package).with_docs.latest
-            if release is not None and release.docs_checksum is not None:
-                return _Source(repository, package, release.version, release.docs_checksum)
             if (
                 not self._upstream
                 or repository != PUBLIC

@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from cluster import Change
+from hexhub.derived import release_lists
 from hexhub.domain.catalog import advisories, registry
 from hexhub.domain.core import audit
 from hexhub.domain.projects import projects
@@ -61,6 +62,31 @@ async def test_a_request_after_a_publish_reads_only_the_new_release(hub, mara, r
         assert (await mara.publish(package("core", "2.0.0"))).status == 201
         assert (await mara.get(path, Accept="text/html, */*")).status == 200
     assert read[Release] < 10
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        "/api/packages",
+        "/api/packages/core",
+        "/docs/core/index.html",
+        "/feeds/packages/core.xml",
+        "/packages/core",
+        "/packages?search=core",
+        "/users/mara",
+        "/versions",
+    ],
+)
+async def test_a_large_release_list_is_read_once_on_a_thread(
+    hub, mara, releases, path, monkeypatch
+):
+    monkeypatch.setattr(release_lists, "THREAD_FROM", RELEASES)
+    hub.hub.releases._entries.clear()
+    with rows_read() as read, rows_read(on_loop=True) as on_loop:
+        found = await asyncio.gather(*(mara.get(path, Accept="text/html, */*") for _ in range(3)))
+    assert {each.status for each in found} == {200}
+    assert RELEASES <= read[Release] < 2 * RELEASES
+    assert on_loop[Release] < 10
 
 
 async def test_a_large_registry_entry_is_built_once_on_a_thread(hub, releases):

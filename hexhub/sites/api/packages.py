@@ -91,7 +91,8 @@ def _list_entry(call: Call, view: View, listed: PackageSummary) -> bytes | None:
 async def show(call: Call) -> StreamResponse:
     """Return a package."""
     hub, today = call.hub, call.now.date()
-    with hub.store.view() as view:
+
+    def read(view: View) -> responses.Encoded:
         package = packages.find(view, call.actor, repository(call), call.path["name"])
 
         def encoded() -> responses.Encoded:
@@ -101,8 +102,12 @@ async def show(call: Call) -> StreamResponse:
         topic = (package.repository, package.name)
         if package.repository == PUBLIC:
             _allow_caching(call, package.name)
-        shown = hub.registry.package_objects.get(topic, f"{call.format} {today}", encoded)
-    return responses.encoded(call, shown, cache=cache_scope(call, package.repository))
+        variant = f"{call.format} {today}"
+        value: responses.Encoded = hub.registry.package_objects.get(topic, variant, encoded)
+        return value
+
+    shown = await time_slices.read_one(hub.store, read)
+    return responses.encoded(call, shown, cache=cache_scope(call, repository(call)))
 
 
 def _allow_caching(call: Call, package: str) -> None:

@@ -158,14 +158,14 @@ def docs_archive_url(hub: Hub, release: Release) -> str:
 
 
 def package_index(hub: Hub, view: View, package: Package, today: date) -> Object:
-    """Render a package for a list."""
-    releases = hub.releases.get(view, package.repository, package.name).all
+    """Render a package for a list. Raises NotLoaded."""
+    releases = hub.releases.get_in_slice(view, package.repository, package.name).all
     return _package(hub, view, package, releases, today, app=None)
 
 
 def package_show(hub: Hub, view: View, package: Package, today: date) -> Object:
-    """Render a package with its owners and advisories."""
-    releases = hub.releases.get(view, package.repository, package.name).all
+    """Render a package with its owners and advisories. Raises NotLoaded."""
+    releases = hub.releases.get_in_slice(view, package.repository, package.name).all
     latest = packages.latest(releases)
     app = latest.app if latest else None
     return _package(hub, view, package, releases, today, app=app) | {

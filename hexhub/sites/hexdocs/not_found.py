@@ -37,10 +37,10 @@ PAGE = Markup(
 )
 
 
-def page(call: Call, message: str) -> Response:
+async def page(call: Call, message: str) -> Response:
     """Render the 404 page for a documentation URL."""
     repository, name = call.path.get("repository", PUBLIC), call.path.get("name", "")
-    known, versions = _known(call, repository, name)
+    known, versions = await _known(call, repository, name)
     title, text = "Page not found", message
     offer = package = Markup("")
     if not known:
@@ -81,7 +81,7 @@ def page(call: Call, message: str) -> Response:
     )
 
 
-def _known(call: Call, repository: str, name: str) -> tuple[bool, list[str]]:
+async def _known(call: Call, repository: str, name: str) -> tuple[bool, list[str]]:
     """Whether this reader may see the package, and which versions have documentation."""
     rest = [part for part in call.path.get("rest", "").split("/") if part]
     actor = call.actor
@@ -93,5 +93,5 @@ def _known(call: Call, repository: str, name: str) -> tuple[bool, list[str]]:
         return False, []
     with call.hub.store.view() as view:
         known = view.get(Package, repository, name) is not None
-        releases = call.hub.releases.get(view, repository, name).with_docs
+    releases = (await call.hub.releases.get(repository, name)).with_docs
     return known, [each.version for each in releases.all]

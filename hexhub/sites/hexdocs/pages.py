@@ -32,7 +32,7 @@ def routes(recognise: SessionLoader) -> Routes:
             await recognise(call)
             return await handler(call)
         except NotFound as error:
-            return not_found.page(call, str(error))
+            return await not_found.page(call, str(error))
         except (HubError, ClusterError) as error:
             return responses.error_text(call, error)
 
@@ -82,7 +82,7 @@ async def show(call: Call) -> StreamResponse:
         if refused is not None:
             return refused
     try:
-        release, releases = _release(call, place)
+        release, releases = await _release(call, place)
     except NotFound:
         if (terms := call.cache_terms) is not None:  # no counter tracks the upstream's releases
             soon = call.now.timestamp() + SHORT_TTL_S
@@ -130,10 +130,9 @@ def _with_trailing_slash(call: Call, path: str) -> str:
     return f"{path}/" if path and slash else path
 
 
-def _release(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
+async def _release(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
     """Return the requested release and all releases with documentation."""
-    with call.hub.store.view() as view:
-        releases = call.hub.releases.get(view, place.repository, place.name).with_docs
+    releases = (await call.hub.releases.get(place.repository, place.name)).with_docs
     release = releases.find(place.version)
     if release is None:
         raise NotFound

@@ -77,8 +77,7 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
 
 async def _release(call: Call, repository: str, name: str, version: str | None) -> Release:
     """Find the requested release, locally or upstream. Raises NotFound."""
-    with call.hub.store.view() as view:
-        found = call.hub.releases.get(view, repository, name).with_docs
+    found = (await call.hub.releases.get(repository, name)).with_docs
     wanted = found.find(version)
     if wanted is not None:
         return wanted

@@ -7,8 +7,8 @@ from dataclasses import asdict
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.derived import table_scans
-from hexhub.domain.catalog import downloads, owners, packages
+from hexhub.derived import table_scans, time_slices
+from hexhub.domain.catalog import downloads, owners
 from hexhub.domain.lifecycle import organization_removal, package_moves, removals
 from hexhub.errors import NotFound
 from hexhub.formats.version import sort_key
@@ -45,11 +45,14 @@ async def list_packages(call: Call) -> StreamResponse:
 @routes.get(PACKAGE, allow=READ)
 async def show_package(call: Call) -> StreamResponse:
     """A package with its versions, owners and downloads."""
-    with call.hub.store.view() as view:
+
+    def read(view: View) -> dict[str, object]:
         package = view.get(Package, call.path["repository"], call.path["name"])
         if package is None:
             raise NotFound
-        return json_response(_shown(view, package, call))
+        return _shown(view, package, call)
+
+    return json_response(await time_slices.read_one(call.hub.store, read))
 
 
 @routes.get(f"{PACKAGE}/versions", allow=READ)
@@ -69,10 +72,11 @@ async def versions(call: Call) -> StreamResponse:
 
 def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
     repository, name = package.repository, package.name
+    releases = call.hub.releases.get_in_slice(view, repository, name)
     return {
         "repository": repository,
         "name": name,
-        "versions": [str(each.version) for each in packages.releases(view, package)],
+        "versions": [each.version for each in releases.all],
         "owners": [owner.username for owner in owners.all_of(view, package)],
         "downloads": downloads.of_package(view, repository, name, call.now.date()).get("all", 0),
         "updated_at": package.updated_at,

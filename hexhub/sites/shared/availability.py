@@ -127,8 +127,7 @@ async def blocked_in_list(
             else hub.registry.filtered.is_blocked(repository, name, version)
         ):
             continue
-        with hub.store.view() as view:
-            listed = hub.releases.get(view, repository, name)
+        listed = await hub.releases.get(repository, name)
         available = await _of_hosted(hub, repository, name, listed)
         if (verdict := available.blocked.get(version)) is not None:
             installable = available.latest.version if available.latest else None

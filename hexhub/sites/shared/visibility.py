@@ -6,6 +6,7 @@ from collections.abc import Set
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from hexhub.derived import time_slices
 from hexhub.derived.release_lists import ReleaseList
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
@@ -79,13 +80,13 @@ class VisiblePackage:
 
 async def find(call: Call, repository: str, name: str) -> VisiblePackage:
     """Find a hosted or upstream package that the caller may see. Raises NotFound."""
+
+    def hosted(view: View) -> VisiblePackage:
+        found = package(view, call, repository, name)  # only its readers may cause a load
+        return VisiblePackage(found, call.hub.releases.get_in_slice(view, repository, name))
+
     try:
-        with call.hub.store.view() as view:
-            package(view, call, repository, name)  # only its readers may cause the load
-        await call.hub.releases.load(repository, name)
-        with call.hub.store.view() as view:
-            found = package(view, call, repository, name)
-            return VisiblePackage(found, call.hub.releases.get(view, repository, name))
+        return await time_slices.read_one(call.hub.store, hosted)
     except NotFound:
         closed = call.hub.anonymous_read == "false" and call.actor.anonymous
         if repository != PUBLIC or closed:

@@ -43,7 +43,7 @@ async def test_a_list_follows_every_change(hub, template):
             changes,
         )
         with store.view() as view:
-            found = hub.hub.releases.get(view, PUBLIC, "core")
+            found = hub.hub.releases.get_in_slice(view, PUBLIC, "core")
             expected = packages.releases(view, view.get(Package, PUBLIC, "core"))
         assert found.all == expected
         assert found.with_docs.latest == packages.latest(each for each in expected if each.has_docs)
@@ -55,19 +55,22 @@ async def test_a_list_that_lags_reports_its_own_revision(hub, template):
     store, listeners = hub.hub.store, []
     lists = release_lists.ReleaseLists(Mock(subscribe=listeners.append))
     with store.view() as view:
-        lists.get(view, PUBLIC, "core")
+        lists.get_in_slice(view, PUBLIC, "core")
         before = view.revision(Release, PUBLIC, "core")
     changed = msgspec.structs.replace(template, size=1)
     await store.transact(lambda tx: tx.put(changed))
     with store.view() as view:
         assert lists.revision(view, PUBLIC, "core") == before
         listeners[0](Change(view.applied, None))
-        assert lists.get(view, PUBLIC, "core").all == [changed]
+        assert lists.get_in_slice(view, PUBLIC, "core").all == [changed]
         assert lists.revision(view, PUBLIC, "core") == view.revision(Release, PUBLIC, "core")
 
 
 async def test_a_list_loaded_in_a_thread_includes_a_concurrent_change(hub, template, monkeypatch):
-    monkeypatch.setattr(release_lists, "THREAD_FROM", 1)
+    monkeypatch.setattr(release_lists, "THREAD_FROM", 2)
+    older = msgspec.structs.replace(template, version="0.1.0")
+    await hub.hub.store.transact(lambda tx: tx.put(older))
+    await hub.hub.search.docs.wait_until_indexed()
     store, read_in_thread = hub.hub.store, table_scans.read_in_thread
     lists, newer = (
         release_lists.ReleaseLists(store),
@@ -80,7 +83,4 @@ async def test_a_list_loaded_in_a_thread_includes_a_concurrent_change(hub, templ
         return entry
 
     monkeypatch.setattr(release_lists, "table_scans", Mock(read_in_thread=read_then_publish))
-    await lists.load(PUBLIC, "core")
-    with monkeypatch.context() as patch, store.view() as view:
-        patch.delattr(release_lists, "_read")
-        assert lists.get(view, PUBLIC, "core").all == [newer, template]
+    assert (await lists.get(PUBLIC, "core")).all == [newer, template, older]

@@ -9,6 +9,7 @@ import pytest
 from cluster import Store, Transaction, View
 from hexhub.derived import saved_values
 from hexhub.derived.package_values import Name, PerPackage
+from hexhub.derived.release_lists import ReleaseLists
 from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core import audit
@@ -177,7 +178,7 @@ async def test_registry_lists_from_the_file_are_the_same(
 
 async def _chunks(store: Store, path: Path) -> dict[Name, Chunk]:
     """The parts of both lists, in a new run that saves them."""
-    chunks = Chunks(store, PUBLIC)
+    chunks = Chunks(store, ReleaseLists(store), PUBLIC)
     chunks.persist_to(path)
     await chunks.refresh()
     await chunks.packages.save()

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from hypothesis import given, settings, strategies as st
 
+from hexhub.derived.release_lists import ReleaseList
 from hexhub.formats import envelope, registry as wire, signing_key
 from hexhub.repositories import chunks as module
 from hexhub.repositories.chunks import Chunks
@@ -30,7 +31,7 @@ steps = st.lists(
 
 
 class Tables:
-    """Packages with a number of releases each; 0: there is none. Both a store and its view."""
+    """Packages with a number of releases each; 0: there is none. A store, its view and lists."""
 
     def __init__(self) -> None:
         self.releases: dict[str, int] = {}
@@ -56,6 +57,9 @@ class Tables:
             if count
             else None
         )
+
+    def get_in_slice(self, view: Tables, repository: str, name: str) -> ReleaseList:
+        return ReleaseList(self.scan(Release, repository, name)[::-1])
 
     def find(self, record: type[Advisory], *args: str) -> list[Any]:
         return []
@@ -96,13 +100,13 @@ async def test_any_past_gives_the_same_bytes_and_they_hold_every_package(
     steps: list[list[tuple[str, int]]],
 ) -> None:
     tables = Tables()
-    chunks = Chunks(tables, PUBLIC)  # type: ignore[arg-type]
+    chunks = Chunks(tables, tables, PUBLIC)  # type: ignore[arg-type]
     for step in steps:
         for name, count in step:
             tables.releases[name] = count
             chunks.packages.invalidate((PUBLIC, name))
         await chunks.refresh()
-        fresh = Chunks(tables, PUBLIC)  # type: ignore[arg-type]
+        fresh = Chunks(tables, tables, PUBLIC)  # type: ignore[arg-type]
         await fresh.refresh()
         here = {name: count for name, count in tables.releases.items() if count}
         decode: dict[str, Callable[[bytes], Any]] = {
@@ -128,7 +132,7 @@ async def test_a_publish_compresses_the_runs_about_it_and_not_the_registry(
     tables.releases = {f"p{number:04d}": 3 for number in range(200)}
     monkeypatch.setattr(module, "RUN", 8)
     monkeypatch.setattr(envelope, "WINDOW", 64)
-    chunks = Chunks(tables, PUBLIC)  # type: ignore[arg-type]
+    chunks = Chunks(tables, tables, PUBLIC)  # type: ignore[arg-type]
     await chunks.refresh()
     body(chunks, "versions")
     sizes: list[int] = []

@@ -148,7 +148,7 @@ async def test_a_restore_while_a_list_is_built_is_not_forgotten(large: TestHub, 
         def subscribe(self, listener: Callable[[Change], None]) -> None:
             listeners.append(listener)
 
-    own = HostedRegistry(Tables(), large.hub.keys.registry)  # type: ignore[arg-type]
+    own = HostedRegistry(Tables(), large.hub.releases, large.hub.keys.registry)  # type: ignore[arg-type]
     building = asyncio.create_task(own.get(PUBLIC, "names"))
     await gate.wait()
     await large.hub.store.transact(_rename)
@@ -205,7 +205,9 @@ async def test_bytes_and_tags_are_the_same_after_a_restart_and_on_another_node(
     for name in ("zeta", "alpha", "mid"):
         await mara.publish(package(name))
     key = signing_key.load_private_key(SIGNING_KEY.read_bytes())
-    other = HostedRegistry(hub.hub.store, RegistryKey(hub.hub.store, hub.hub.keys.root, key))
+    other = HostedRegistry(
+        hub.hub.store, hub.hub.releases, RegistryKey(hub.hub.store, hub.hub.keys.root, key)
+    )
     for path in ("names", "versions", "packages/zeta"):
         ours, theirs = (
             await hub.hub.registry.hosted.get(PUBLIC, path),

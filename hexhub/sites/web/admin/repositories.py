@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.catalog import owners, packages
+from hexhub.domain.catalog import owners
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules, upstream_names
 from hexhub.errors import Invalid, NotFound
@@ -99,16 +99,16 @@ async def list_packages(call: Call) -> StreamResponse:
 
 async def show_package(call: Call) -> StreamResponse:
     """Show a package's releases and owners, and the deletion form."""
-    return _package(call)
+    return await _package(call)
 
 
-def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response:
+async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response:
     repository, name = call.path["repository"], call.path["name"]
+    releases = (await call.hub.releases.get(repository, name)).all
     with call.hub.store.view() as view:
         package = view.get(Package, repository, name)
         if package is None:
             raise NotFound(f"Package {name[:100]} was not found in {repository[:100]}.")
-        releases = packages.releases(view, package)
         found = owners.all_of(view, package)
         allowed = view.get(AllowedName, name, repository)
         public = (
@@ -140,7 +140,7 @@ async def remove(call: Call) -> StreamResponse:
         form_text(call, "version"),
     )
     if form_text(call, "confirm") != name:
-        return _package(call, {"confirm": f"The name does not match. Type {name}."})
+        return await _package(call, {"confirm": f"The name does not match. Type {name}."})
     reason = form_text(call, "reason")
     try:
         if version:
@@ -152,7 +152,7 @@ async def remove(call: Call) -> StreamResponse:
                 removals.remove_package, call.origin, repository, name, reason, call.now
             )
     except Invalid as error:
-        return _package(call, form_errors.field_messages(error.errors))
+        return await _package(call, form_errors.field_messages(error.errors))
     with call.hub.store.view() as view:
         left = view.get(Package, repository, name) is not None
     return pages.redirect(f"/admin/packages/{repository}/{name}" if left else "/admin/packages")

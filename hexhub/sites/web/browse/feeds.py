@@ -129,8 +129,7 @@ async def _package(call: Call, repository: str, file: str) -> Response:
     if name == file:
         raise NotFound
     found = await subscription_urls.authorize_package(call, repository, name, FEED)
-    with call.hub.store.view() as view:
-        releases = call.hub.releases.get(view, repository, name)
+    releases = await call.hub.releases.get(repository, name)
     rows = sorted(releases.all, key=lambda each: each.created_at, reverse=True)
     entries = [
         (

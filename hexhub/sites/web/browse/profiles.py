@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 from aiohttp.web import StreamResponse
 
-from hexhub.derived import table_scans
+from hexhub.derived import table_scans, time_slices
 from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
@@ -41,8 +41,9 @@ async def show(call: Call) -> StreamResponse:
         key=attrgetter("package", "repository"),
     )
     part, pager = paginate(call, seen)
-    with call.hub.store.view() as view:
-        shown = [(owner, _summary(view, call, owner)) for owner in part]
+    shown = await time_slices.read(
+        call.hub.store, part, lambda view, owner: (owner, _summary(view, call, owner))
+    )
     versions = [(owner.repository, owner.package, version) for owner, (_, version) in shown]
     return pages.page(
         "browse/profile.html",
@@ -57,5 +58,5 @@ async def show(call: Call) -> StreamResponse:
 def _summary(view: View, call: Call, owner: Owner) -> tuple[str, str]:
     """Description and newest version of a package."""
     package = packages.find(view, call.actor, owner.repository, owner.package)
-    newest = call.hub.releases.get(view, package.repository, package.name).latest
+    newest = call.hub.releases.get_in_slice(view, package.repository, package.name).latest
     return package.meta.description or "", newest.version if newest else ""

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from itertools import chain
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.catalog import packages
 from hexhub.domain.core import provenance
 from hexhub.domain.publishing import approvals, ci_starters, metadata_changes
 from hexhub.errors import Invalid
@@ -24,9 +23,6 @@ from hexhub.sites.web.common.form_pipelines import (
 )
 from hexhub.sites.web.packages import diff
 from hexhub.storage.unpacked import Pack
-
-if TYPE_CHECKING:
-    from cluster import View
 
 routes = Routes(form_pipeline)
 
@@ -83,8 +79,8 @@ def _find(call: Call) -> StagedRelease:
 
 async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
     row, hub = _find(call), call.hub
+    before = _before((await hub.releases.get(row.repository, row.package)).all, row)
     with hub.store.view() as view:
-        before = _before(view, row)
         problem = approvals.approval_problem(view, call.actor, row)
         may_reject = approvals.rejection_problem(view, call.actor, row) is None
         package = view.get(Package, row.repository, row.package)
@@ -115,13 +111,11 @@ async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
     )
 
 
-def _before(view: View, row: StagedRelease) -> Release | None:
+def _before(newest_first: list[Release], row: StagedRelease) -> Release | None:
     """The release to compare with: the one that is replaced, else the newest before it."""
-    package = view.get(Package, row.repository, row.package)
-    there = packages.releases(view, package) if package is not None else []
     version = Version.parse(row.version)
-    older = [each for each in there if not version < Version.parse(each.version)]
-    return next(iter(older or there), None)
+    older = (each for each in newest_first if not version < Version.parse(each.version))
+    return next(chain(older, newest_first), None)
 
 
 async def _files(call: Call, release: Release | None, *, docs: bool) -> Pack:

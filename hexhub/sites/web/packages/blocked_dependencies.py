@@ -49,8 +49,7 @@ async def _versions(call: Call, repository: str, name: str) -> tuple[Sequence[st
         visible = visibility.may_see(view, call, repository)
     if repository != PUBLIC and visible and hosted:
         blocked = await hub.registry.filtered.blocked(repository, name)
-        with hub.store.view() as view:
-            releases = hub.releases.get(view, repository, name).all if blocked else []
+        releases = (await hub.releases.get(repository, name)).all if blocked else []
         return [each.version for each in releases], blocked
     if repository == PUBLIC and hub.mirror is not None and hub.registry.merged is not None:
         with suppress(NotFound):  # a hosted or reserved name, which upstream rules do not affect

@@ -84,8 +84,7 @@ class Scene:
         )
         for path in paths:
             assert ((await self.mara.get(path)).status < 400) == (entry.status == 200), path
-        with self.store.view() as view:
-            cached = self.hub.hub.releases.get(view, repository, "core").with_docs.all
+        cached = (await self.hub.hub.releases.get(repository, "core")).with_docs.all
         assert bool(cached) == (entry.status == 200)
         for name in ("names", "versions"):
             listed = await self.mara.get(f"{base}/{name}")
