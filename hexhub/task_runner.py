@@ -47,6 +47,8 @@ class Task:
     """Setting this event starts the next run early."""
     debounce_s: float = 0.0
     """The pause after `wake`, so that one run handles a burst of changes."""
+    wait_until_ready: Callable[[], Awaitable[None]] | None = None
+    """Awaited after the pause. That run also handles the `wake` events of this time."""
     retry_s: float | None = None
     """The first retry delay, for a task that is too expensive to retry after `RETRY_S`."""
     resources: Callable[[], AbstractAsyncContextManager[object]] = nullcontext
@@ -232,12 +234,15 @@ async def _pause(task: Task, seconds: float) -> None:
     _raise_if_canceled()
     if task.wake is None:
         await asyncio.sleep(seconds)
-        return
-    with suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
-            await task.wake.wait()
-        await asyncio.sleep(task.debounce_s)
-    task.wake.clear()
+    else:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await task.wake.wait()
+            await asyncio.sleep(task.debounce_s)
+    if task.wait_until_ready is not None:
+        await task.wait_until_ready()
+    if task.wake is not None:
+        task.wake.clear()
 
 
 def _raise_if_canceled() -> None:

@@ -37,6 +37,8 @@ RESUME_EVERY_S = 1.0
 RETRY_S = 0.2
 OUTAGE_MAX_S = 20.0
 """How long a caller waits for the store to accept a batch again."""
+STALLED_AFTER_S = 5.0
+POSTPONE_MAX_S = 120.0
 
 enclosing_job: ContextVar[Progress | None] = ContextVar("enclosing_job", default=None)
 """The command that runs in this task. It shows an operation's progress, and can stop it."""
@@ -50,6 +52,24 @@ class Stuck(Unavailable):
             f"{row.kind} has started, but was interrupted: {describe(error)}. "
             f"It continues in the background as job {row.id}"
         )
+
+
+async def wait_while_advancing(store: Store) -> None:
+    """Postpone a task whose runs scan the hub, and which every batch of an operation wakes.
+
+    Otherwise, both the number and the cost of its runs would grow with the data. A stuck operation
+    does not postpone it, and a long one only for POSTPONE_MAX_S.
+    """
+    began = advanced_at = time.monotonic()
+    seen = None
+    while (now := time.monotonic()) - began < POSTPONE_MAX_S:
+        with store.view() as view:
+            revision = view.revision(PendingOperation)
+        if revision != seen:
+            seen, advanced_at = revision, now
+        if not revision[0] or now - advanced_at > STALLED_AFTER_S:
+            return
+        await asyncio.sleep(RETRY_S)
 
 
 class Operations:

@@ -30,6 +30,7 @@ from hexhub.schema import (
     UpstreamRemoval,
 )
 from hexhub.task_runner import Batch, Task
+from hexhub.tasks import operations
 
 if TYPE_CHECKING:
     from cluster import Node
@@ -88,6 +89,7 @@ class ProjectChecks:
             LOOK_EVERY_S,
             wake=self._wake,
             debounce_s=SETTLE_S,
+            wait_until_ready=lambda: operations.wait_while_advancing(self._store),
             resources=self._subscribed,
         )
         yield Task("project_daily_checks", self.check_old, HOURLY_S, leader_only=True)

@@ -21,6 +21,7 @@ from hexhub.schema import OperationLock, Removed
 from hexhub.storage.backends import replica_cache_of
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.task_runner import Batch, Task
+from hexhub.tasks import operations
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -143,5 +144,10 @@ class Eraser:
     def task(self) -> Task:
         """Return the task that erases removed objects at startup and after each removal."""
         return Task(
-            "removed_objects", self.erase_removed, LOOK_EVERY_S, initial_delay_s=0, wake=self._wake
+            "removed_objects",
+            self.erase_removed,
+            LOOK_EVERY_S,
+            initial_delay_s=0,
+            wake=self._wake,
+            wait_until_ready=lambda: operations.wait_while_advancing(self._store),
         )

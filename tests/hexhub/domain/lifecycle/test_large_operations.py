@@ -1,5 +1,6 @@
 """Moves, removals and retirements that take many batches, observed between the batches."""
 
+import dataclasses
 from contextlib import suppress
 from datetime import date, timedelta
 
@@ -20,6 +21,11 @@ from hexhub.domain.publishing import releases
 from hexhub.domain.sso import group_roles
 from hexhub.errors import Invalid, MemberTooOld, NotFound, StateConflict
 from hexhub.formats import registry
+from hexhub.task_runner import TaskRunner
+from hexhub.tasks import operations
+from hexhub.tasks.projects_checks import ProjectChecks
+from hexhub.tasks.removed_objects import Eraser
+from tests.cluster.members import until
 from tests.hexhub import hubs
 from tests.hexhub.backup.test_backup import backup, bring_back
 from tests.hexhub.browser import Browser
@@ -144,6 +150,31 @@ async def test_moving_package_is_complete_and_in_exactly_one_place(scene):
     assert set(places) == {"acme", "zenith"}
     assert (scene.downloads("acme"), scene.downloads("zenith")) == (0, DOWNLOADS)
     assert len(scene.rows(s.Removed, "zenith")) == 12
+
+
+@pytest.mark.parametrize("name", ["project_checks", "removed_objects"])
+@pytest.mark.parametrize("limit", [None, "STALLED_AFTER_S", "POSTPONE_MAX_S"])
+async def test_a_scanning_task_runs_once_after_the_last_batch(scene, monkeypatch, name, limit):
+    hub, pending = scene.hub.hub, []
+    monkeypatch.setattr(operations, "RETRY_S", 0.001)
+    monkeypatch.setattr(operations, "STALLED_AFTER_S", 3600)
+    monkeypatch.setattr(hub.jobs.operations, "_idle", set)  # only this test runs batches
+    if limit:
+        monkeypatch.setattr(operations, limit, 0)
+    checks = ProjectChecks(hub.node, lambda: hub.lock_check, hub.now)
+    tasks = {each.name: each for each in (*checks.tasks(), Eraser(hub.store, hub.storage).task())}
+
+    async def step():
+        pending.append(len(scene.rows(s.PendingOperation)))
+
+    task = dataclasses.replace(tasks[name], step=step, initial_delay_s=0, debounce_s=0)
+    job = await scene.start(removals.remove_package, "acme", "core", "malware")
+    async with TaskRunner().running([task]):
+        while not limit and await scene.step(job):
+            pass
+        await until(lambda: pending)
+    assert pending == [1 if limit else 0]
+    await scene.finish(job)
 
 
 async def test_changes_during_the_copy_arrive_in_the_target(scene):
