@@ -18,6 +18,7 @@ from hexhub.backup.schedule import Schedule
 from hexhub.backup.write import Source
 from hexhub.derived.audit_pages import AuditPages
 from hexhub.derived.invalidation import Memo, TopicCounters
+from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.auth.tokens import Mint
 from hexhub.domain.publishing import admission
@@ -249,6 +250,7 @@ class Hub:
     auth: Authentication
     topics: TopicCounters
     releases: ReleaseLists
+    members: MemberSummaries
     mirror: Mirror | None = None
     """None without an upstream."""
     jobs: Jobs

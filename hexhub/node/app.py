@@ -22,6 +22,7 @@ from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.change_counters import UPSTREAM_LISTS
 from hexhub.derived.invalidation import Memo, TopicCounters
+from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.accounts import first_run_tokens, users
 from hexhub.domain.auth import revocations
@@ -244,6 +245,7 @@ async def open_hub(
                 sso=provider,
             ),
             topics=topics,
+            members=MemberSummaries(store),
             releases=releases,
             mirror=mirror,
             jobs=Jobs(store, config.node_name, now),

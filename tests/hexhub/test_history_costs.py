@@ -9,8 +9,9 @@ from unittest.mock import patch
 import msgspec
 import pytest
 
-from cluster import Change
+from cluster import Change, View
 from hexhub.derived import release_lists
+from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import advisories, registry
 from hexhub.domain.core import audit
 from hexhub.domain.projects import projects
@@ -22,9 +23,11 @@ from hexhub.schema import (
     AdvisoryRange,
     AffectedPackage,
     AuditRecord,
+    Membership,
     Release,
 )
 from hexhub.tasks.projects_checks import ProjectChecks
+from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
 from tests.hexhub.row_reads import rows_read
 
@@ -152,6 +155,27 @@ async def test_changed_releases_of_a_package_share_one_scan_of_its_projects(hub)
     with patch.object(projects, "locks_using", wraps=projects.locks_using) as scans:
         await checks.check_changed()
     assert scans.call_count == 1
+
+
+async def test_the_members_page_reads_all_members_only_after_a_change(hub):
+    def member(number, role="read"):
+        return Membership(organization="acme", username=f"user{number:03}", role=role)
+
+    store, browser, password = hub.hub.store, Browser(hub), "a long enough password"
+    await hub.user("mara", password=password)
+    await browser.sign_in("mara", password)
+    await store.transact(organizations.create, audit.OPERATOR, "acme", "mara", hub.hub.now())
+    await store.transact(lambda tx: [tx.put(member(number)) for number in range(300)])
+    await browser.get("/orgs/acme?show=members")
+    with rows_read() as read, patch.object(View, "count", autospec=True, return_value=0) as count:
+        assert (await browser.get("/orgs/acme?show=members")).status == 200
+    assert read[Membership] < 150
+    assert Membership not in {call.args[1] for call in count.call_args_list}
+
+    await store.transact(lambda tx: tx.put(member(300, "admin")))
+    with store.view() as view:
+        assert hub.hub.members.count(view, "acme") == 302
+        assert not hub.hub.members.is_only_administrator(view, view.get(Membership, "acme", "mara"))
 
 
 async def test_a_late_audit_page_loads_only_its_own_records(hub, mara):

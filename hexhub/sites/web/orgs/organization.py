@@ -64,7 +64,8 @@ async def _list_page(
         call, await table_scans.collect_rows(store, Membership, call.actor.name or "", index="user")
     )
     with store.view() as view:
-        counts = {each.organization: view.count(Membership, each.organization) for each in found}
+        count = call.hub.members.count
+        counts = {each.organization: count(view, each.organization) for each in found}
     return pages.page(
         "orgs/organizations.html",
         status=status,
@@ -158,7 +159,7 @@ async def _page(
         manages = chosen == "members" and head["role"] == "admin"
         is_listed = manages and any(who == call.actor.name for who, _ in part)
         own = view.get(Membership, found.name, call.actor.name or "") if is_listed else None
-        only_admin = own is not None and organizations.is_only_administrator(view, own)
+        only_admin = own is not None and hub.members.is_only_administrator(view, own)
         expected = pending_members.all_of(view, found.name) if manages else []
         invited = invitations.pending(view, found.name, call.now) if manages else []
     scope = ("organization", found.name)

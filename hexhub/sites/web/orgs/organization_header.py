@@ -7,7 +7,7 @@ from typing import Any
 
 from hexhub.domain.accounts import effective_credentials, organizations
 from hexhub.http.call import Call
-from hexhub.schema import Membership, Organization, Policy, Quota, StagedRelease
+from hexhub.schema import Organization, Policy, Quota, StagedRelease
 
 KEYS_COUNTED_MAX = 99
 """Counting a key reads its row, and every organization page has this header."""
@@ -30,7 +30,7 @@ async def template_context(call: Call, found: Organization) -> dict[str, Any]:
             "waiting": view.count(StagedRelease, found.name),
             "counts": {
                 "packages": packages,
-                "members": view.count(Membership, found.name),
+                "members": hub.members.count(view, found.name),
                 "keys": keys if keys <= KEYS_COUNTED_MAX else f"{KEYS_COUNTED_MAX}+",
                 "policies": view.count(Policy, found.name),
             },
