@@ -74,6 +74,8 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     elif config.secret_key_base is not None and config.secret_key_base.reveal() != new:
         source = config.sources["secret_key_base"]
         warn(f"update SECRET_KEY_BASE ({source}) before the restart, or the node will not start")
+    if not value["rewrapped"]:
+        warn("the hub already uses this secret, which is expected only if you repeat a rotation")
     text = f"{value['rewrapped']} secrets are encrypted with the new SECRET_KEY_BASE; restart every node"
     text += f" ({file} was updated)" if in_file else " with it"
     text += _unreadable(value)

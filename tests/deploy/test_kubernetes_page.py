@@ -128,8 +128,11 @@ def test_upgrade_rotation_and_rollback(operator, released_charts):
     assert image == f"hexhub:{__version__}"
     assert namespace.secret("hexhub") == old
 
-    operator.shell("".join(section("Rotate the root secret")))
-    new = {"secret_key_base": (operator.folder / "root-secret").read_text()}
+    prepare, rotate, clean_up = section("Rotate the root secret")
+    interrupted = rotate.partition(" &&\n")[0]  # after `secret rotate`
+    operator.shell(f"{prepare}{interrupted}\n{rotate}{clean_up}")
+    (saved,) = (operator.folder / "root-secret").iterdir()
+    new = {"secret_key_base": saved.read_text()}
     assert namespace.secret("hexhub") == new != old
     assert "hexhub-root-secret-" not in namespace.run("kubectl", "get", "secrets")
     operator.wait_for_package()

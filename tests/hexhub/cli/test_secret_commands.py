@@ -140,3 +140,10 @@ async def test_rotation_spans_transactions_and_skips_unreadable_values(node, tmp
     assert (result["rewrapped"], len(result["unreadable"])) == (14, 1)
     with hub.store.view() as view:
         assert [row.id for _, row in secret_rotation.unreadable(view, NEW.encode())] == ["mara"]
+
+
+async def test_a_rotation_to_the_current_secret_warns(node, tmp_path):
+    command = ("secret", "rotate", "--to-file", str(tmp_path / "new"), "--yes")
+    assert "already uses this secret" not in (await node(*command)).err
+    repeated = await node(*command)
+    assert (repeated.code, "already uses this secret" in repeated.err) == (0, True)
