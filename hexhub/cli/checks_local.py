@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import os
 import ssl
 from collections.abc import Iterator
@@ -12,10 +13,13 @@ from urllib.parse import urlsplit
 
 from hexhub.cli import node_files
 from hexhub.cli.local_node import LocalNode
-from hexhub.config import Config, check_listening
-from hexhub.config.sources import find_misspelled
+from hexhub.config import Config, check_listening, declared, service_paths
+from hexhub.config.launch import Launch
+from hexhub.config.loading import settings_files_of
+from hexhub.config.sources import find, find_misspelled, read_sources
 from hexhub.errors import CannotStart, Malformed
 from hexhub.local.mounts import network_file_system
+from hexhub.storage.s3_client import check_extra
 
 DISK_WARN = 5 << 30
 DISK_BAD = 64 << 20
@@ -64,13 +68,32 @@ def check_settings(config: Config) -> Iterator[Finding]:
         )
 
 
+def check_extras(config: Config) -> None:
+    """Raise CannotStart if the settings need an extra that is not installed."""
+    check_extra(config.storage_type, config.backup_dir)
+    if config.otel_endpoint is not None:
+        importlib.import_module("hexhub.telemetry.otel")
+
+
 def check_files_and_variables(node: LocalNode) -> Iterator[Finding]:
-    """Report files that the service cannot use, and variables that look like misspelled settings."""
+    """Report files that the service cannot use, and settings that have no effect."""
     for problem, fix in node_files.find_inaccessible(node):
         yield Finding("permissions", "bad", problem, fix)
     names = {*os.environ, *(node.launch.variables if node.launch else ())}
     for name, meant in find_misspelled(sorted(names)).items():
         yield Finding("settings", "note", f"{name} is not a setting", f"did you mean {meant}?")
+    if node.service is not None and node.launch is not None:
+        yield from _check_unit_settings(node.launch, node.own_config)
+
+
+def _check_unit_settings(launch: Launch, config: Config) -> Iterator[Finding]:
+    """The generated unit sets these variables, which override the settings file."""
+    files = read_sources({}, settings_files_of(launch), {})
+    for name in ("data_dir", "log_format"):
+        found = find(name, declared()[name], files, launch.directory)
+        if found and found.kind != config.sources[name]:
+            fix = f"remove it, and set {name.upper()} in {service_paths.environment_file()}"
+            yield Finding("settings", "note", f"the service overrides {found.label}", fix)
 
 
 def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:

@@ -7,12 +7,11 @@ from dataclasses import asdict
 import click
 
 from hexhub import trust_store
-from hexhub.cli.checks_local import check_files_and_variables
+from hexhub.cli.checks_local import check_extras, check_files_and_variables
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.local_node import warn
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.config import check_data_dir, check_listening, describe, reference
-from hexhub.storage.s3_client import check_extra
 
 
 @click.group(cls=CommandGroup)
@@ -46,7 +45,7 @@ def config_check(options: Options, as_json: bool) -> None:
     """
     check_listening(options.config)
     check_data_dir(options.config)
-    check_extra(options.config.storage_type, options.config.backup_dir)
+    check_extras(options.config)
     settings = options.config
     if settings.upstream_ca_file is not None:
         try:

@@ -129,4 +129,6 @@ def find_inaccessible(node: LocalNode) -> Iterator[tuple[str, str]]:
             continue
         if not account.can("-w", folder):
             fix = f"install -d -o {account.name} -g {account.gid} -m 700 {folder}"
+            if not folder.is_relative_to(config.data_dir):
+                fix += " && hexhub service install"  # the unit lists the writable directories
             yield f"the service's user {account.name} cannot write to {folder}", fix

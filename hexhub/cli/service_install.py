@@ -15,13 +15,13 @@ from pathlib import Path
 import click
 
 from hexhub.cli import node_files, service as generated
+from hexhub.cli.checks_local import check_extras
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.health import PATHS, wait_for_health
 from hexhub.cli.local_node import load_launch
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.config import Config, check_listening, example, load, service_paths, systemd
 from hexhub.config.loading import settings_files_of
-from hexhub.storage.s3_client import check_extra
 
 SYSUSERS = Path("/etc/sysusers.d/hexhub.conf")
 LINK = Path("/usr/local/bin/hexhub")
@@ -106,7 +106,7 @@ def _check_settings(settings: dict[str, str]) -> None:
     if isinstance(wanted.backup_dir, Path) and "backup_dir" in settings:
         settings["backup_dir"] = str(wanted.backup_dir)
     check_listening(wanted)
-    check_extra(wanted.storage_type, wanted.backup_dir)
+    check_extras(wanted)
     for folder in map(Path, generated.writable_directories(wanted)):
         if any(map(folder.is_relative_to, generated.HIDDEN)):
             raise Failed(f"the unit hides {folder} from the service: use /srv or /var/backups", 2)

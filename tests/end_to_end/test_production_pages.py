@@ -148,6 +148,15 @@ def test_a_file_that_the_service_cannot_read_is_reported(hub):
     hub.run(re.findall("`(.*)`", refused.stderr)[0] + "\nhexhub config check")
 
 
+def test_the_advice_for_a_new_backup_directory_updates_the_unit(hub):
+    refused = hub.try_run(
+        "echo HEXHUB_BACKUP_DIR=/srv/backups >> /etc/hexhub/hexhub.env; hexhub config check"
+    )
+    hub.run("sed -i /^HEXHUB_BACKUP_DIR=/d /etc/hexhub/hexhub.env")
+    assert "cannot write to /srv/backups" in refused.stderr
+    assert refused.stderr.rstrip().endswith("&& hexhub service install`")
+
+
 def test_installing_again_changes_no_setting(hub):
     before = hub.run("cat /etc/hexhub/*").stdout
     refused = hub.try_run("hexhub service install --url https://other.example.com")

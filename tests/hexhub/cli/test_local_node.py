@@ -90,6 +90,21 @@ def test_service_reads_both_settings_files(machine):
     assert (refused.code, f"{machine.data}/hexhub.toml already exists" in refused.err) == (5, True)
 
 
+def test_check_notes_a_setting_that_the_unit_overrides(machine):
+    machine.write("hexhub.toml", 'data_dir = "/srv/hub"\nlog_format = "pretty"\n')
+    output = machine.run("config", "check")
+    assert (output.code, "log_format" in output.err) == (0, False)
+    assert f"the service overrides data_dir in {machine.etc}/hexhub.toml" in output.err
+
+
+def test_check_refuses_tracing_without_its_extra(machine, monkeypatch):
+    monkeypatch.setitem(sys.modules, "opentelemetry", None)
+    monkeypatch.delitem(sys.modules, "hexhub.telemetry.otel", raising=False)
+    assert machine.run("config", "check").code == 0
+    output = machine.run("config", "check", HEXHUB_OTEL_ENDPOINT="http://127.0.0.1:9")
+    assert (output.code, "hexhub[otel]" in output.err) == (1, True)
+
+
 def test_handwritten_unit_that_ignores_the_settings_file(machine):
     machine.write(
         "hexhub.service", f"[Service]\nUser=nobody\nEnvironment=DATA_DIR={machine.data}\n"
