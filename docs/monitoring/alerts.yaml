@@ -115,7 +115,8 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} cannot fetch {{ $value }} objects"}
       - alert: HexHubUpstreamAway
-        expr: hexhub_mirror_circuit{job="hexhub",state="open"} == 1
+        # During an outage, the circuit alternates between open and half-open.
+        expr: sum without (state) (hexhub_mirror_circuit{job="hexhub",state!="closed"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "The upstream is unavailable: serving cached files"}

@@ -150,12 +150,17 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         hexhub_backup_last_success_timestamp_seconds{{{voter}}} {time.time()}
         hexhub_backup_last_success_timestamp_seconds{{{replica}}} 0
         hexhub_backup_last_success_timestamp_seconds{{{other}}} 0
+        hexhub_mirror_circuit{{{voter},state="open"}} 0
+        hexhub_mirror_circuit{{{voter},state="half-open"}} 1
+        hexhub_mirror_circuit{{{other},state="half-open"}} 0
+        hexhub_mirror_circuit{{{other},state="closed"}} 1
         hexhub_build_info{{{voter},version="0.4.0",chart_version="0.4.0"}} 1
         hexhub_build_info{{{replica},version="0.3.0"}} 1
         hexhub_build_info{{{other},version="0.3.0",chart_version="0.4.0"}} 1
     """
     expected = {
         ("HexHubReplicaStale", "a"),
+        ("HexHubUpstreamAway", "a"),
         ("HexHubNoLeader", "b"),
         ("HexHubBackupOld", "b"),
         ("HexHubVersionDiffersFromChart", "b"),
