@@ -84,6 +84,7 @@ MAINTENANCE: Mapping[str, tuple[Step, ...]] = {
         maintenance_steps.back_up,
         maintenance_steps.restore,
         maintenance_steps.change_membership,
+        disable_email,
         maintenance_steps.rotate_secrets,
         run_background_tasks,
         maintenance_steps.migrate_storage,
@@ -174,4 +175,6 @@ async def _run_step(site: Site, step: Step) -> list[str]:
     failures = [f"{step.__name__}: {fault}" for fault in site.node.faults]
     site.node.faults.clear()
     print(f"{time.process_time() - began:6.1f} s CPU  {step.__name__}{' FAILED' * bool(failures)}")
+    for failure in failures:  # the remaining steps can take half an hour
+        print(failure)
     return failures
