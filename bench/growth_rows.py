@@ -206,6 +206,9 @@ RECHECK_S = 2.5
 TOTALS_S = download_totals.DEBOUNCE_S + 0.5
 """Longer than the delay before the totals of moved downloads are rebuilt."""
 
+READ_RUNS = 101
+"""For reads of a few milliseconds. Seven would all fall into one slow phase of a shared CPU."""
+
 BACKLOG = Row(
     OTHER,
     "Publish, 2,000 / 20,000 undelivered webhook events",
@@ -219,9 +222,13 @@ COPIES: tuple[tuple[Row, ...], ...] = (
     (
         BACKLOG,
         Row(
-            AUDIT, "Audit page", CONSTANT, lambda c: c.page("/admin/audit", "key.generate"), runs=7
+            AUDIT,
+            "Audit page",
+            CONSTANT,
+            lambda c: c.page("/admin/audit", "key.generate"),
+            runs=READ_RUNS,
         ),
-        Row(AUDIT, "Last API page", CONSTANT, read_last_audit_page, runs=7),
+        Row(AUDIT, "Last API page", CONSTANT, read_last_audit_page, runs=READ_RUNS),
         Row(AUDIT, "Export", LINEAR, lambda c: c.node.run("audit", "export")),
         Row(
             RELEASES,
@@ -249,7 +256,7 @@ COPIES: tuple[tuple[Row, ...], ...] = (
             add_advisories,
             runs=3,
         ),
-        Row(DOWNLOADS, "Package page", CONSTANT, show(POPULAR_PACKAGE), runs=7),
+        Row(DOWNLOADS, "Package page", CONSTANT, show(POPULAR_PACKAGE), runs=READ_RUNS),
         Row(PROJECTS, "Upload a lock file", CONSTANT, upload_lock, runs=5),
         Row(
             PROJECTS,
@@ -263,7 +270,7 @@ COPIES: tuple[tuple[Row, ...], ...] = (
             "Members page",
             CONSTANT,
             lambda c: c.page(f"/orgs/{LARGE_ORG}?show=members", aged.BUSY),
-            runs=7,
+            runs=READ_RUNS,
         ),
         Row(MEMBERS, "Export hub.yaml", LINEAR, lambda c: c.node.run("export")),
         Row(MEMBERS, "Suspend a user", CONSTANT, change_next_user("suspend"), runs=7),
