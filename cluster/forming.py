@@ -107,6 +107,8 @@ async def query_peers(
         except (OSError, TimeoutError, LinkRefused) as error:
             log.debug("%s:%d: %s", *address, error)
             return
+        if hello.process == membership.process:  # this node, under a host name or another address
+            return
         if state.fresh:
             fresh[hello.name] = (hello, address)
         elif state.leader or state.members:

@@ -89,6 +89,8 @@ class LocalNode(Protocol):
     @property
     def name(self) -> str: ...
     @property
+    def process(self) -> str: ...
+    @property
     def directory(self) -> Path: ...
     @property
     def schema_number(self) -> int: ...
@@ -125,6 +127,11 @@ class Membership:
         self._node = node
         self._versions = versions
         node.streams.serve(SERVICE, self._serve, open=True)
+
+    @property
+    def process(self) -> str:
+        """The `Hello.process` of this node."""
+        return self._node.process
 
     # Outgoing requests
 

@@ -963,6 +963,10 @@ class _LocalNode:
         return self._node.settings.name
 
     @property
+    def process(self) -> str:
+        return self._node._incarnation
+
+    @property
     def directory(self) -> Path:
         return self._node.settings.directory
 

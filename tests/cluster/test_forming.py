@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from cluster import Node, NoLeader, forming, recover, recovery
-from cluster.discovery import Discovery
+from cluster.discovery import Discovery, Peer
 from cluster.promises import load_promise, save_promise
 from tests.cluster.members import Members, Seen, get, known, peers_of, until
 from tests.cluster.tables import Counter, increment
@@ -38,6 +38,16 @@ async def test_three_fresh_nodes_form_one_cluster(members: Members) -> None:
     assert await nodes[1].store.transact(increment, "c") == 1
     one = Counter(name="c", value=1)  # who has just met the others may show it a moment later
     await until(lambda: all(get(node, Counter, "c") == one for node in nodes))
+
+
+async def test_nodes_form_a_cluster_when_discovery_returns_their_host_names(
+    members: Members,
+) -> None:
+    seen = Seen()
+    nodes = [await fresh(members, name, seen, expect=2) for name in ("a", "b")]
+    seen.found = [Peer(node.settings.name, "localhost", node.address[1]) for node in nodes]
+    await until(lambda: all(map(joined, nodes)) or "found a, b" in nodes[0].waits_for)
+    assert all(map(joined, nodes))
 
 
 async def test_too_few_fresh_nodes_form_nothing(members: Members) -> None:
