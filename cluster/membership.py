@@ -9,10 +9,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeVar
 
 import msgspec
 
@@ -58,6 +59,8 @@ from cluster.versions import Versions, replicas_unsupported
 
 log = logging.getLogger(__name__)
 
+T = TypeVar("T")
+
 SERVICE: Final = "members"
 PIECE_BYTES: Final = 512 << 10
 ENTRIES_BYTES: Final = 256 << 10
@@ -70,6 +73,9 @@ REQUEST_SECONDS: Final = 2.0
 RETRY_SECONDS: Final = 0.25
 STALLED_COPY_SECONDS: Final = 300.0
 """The leader abandons the copy for a joining node that makes no progress for this long."""
+PROBE_SECONDS: Final = 5.0
+PROBE_FAILURES_MAX: Final = 5
+"""A joining node abandons a stalled copy when the leader has missed this many probes in a row."""
 CHANGE_IN_PROGRESS: Final = No(
     "another membership change is in progress", again=True, uncertain=False
 )
@@ -168,7 +174,7 @@ class Membership:
                 request = FetchAsReplica() if replica else Fetch()
                 _check_supported(request, peer)
                 await writer.write(encode(request))
-                first = await reader.read() or b""
+                first = await self._wait_for_source(peer, target, reader.read()) or b""
                 reply = decode_reply(first)
                 if reply is None:
                     meta = _meta(first)
@@ -176,7 +182,7 @@ class Membership:
                         raise NotJoined(
                             f"not enough disk space: joining needs {2 * meta.size} bytes"
                         )
-                    await self._copy(meta, member, reader, writer, replica=replica)
+                    await self._copy(meta, member, peer, target, reader, writer, replica=replica)
                     return meta.addresses | {peer.member: peer.address}
             if not isinstance(reply, No) or reply.leader is None:
                 raise NotJoined(
@@ -302,17 +308,26 @@ class Membership:
         return list(dict.fromkeys(found))
 
     async def _copy(
-        self, meta: Meta, member: str, reader: FrameReader, writer: FrameWriter, *, replica: bool
+        self,
+        meta: Meta,
+        member: str,
+        source: Hello,
+        address: Address,
+        reader: FrameReader,
+        writer: FrameWriter,
+        *,
+        replica: bool,
     ) -> None:
+        wait = partial(self._wait_for_source, source, address)
         copy = await asyncio.to_thread(
             recovery.JoinCopy, self._node.directory, meta, member, replica=replica
         )
         try:
-            while piece := await reader.read():
+            while piece := await wait(reader.read()):
                 await asyncio.to_thread(copy.write, piece)
             await asyncio.to_thread(copy.end)
             while True:
-                reply = await send_request(reader, writer, More(copy.last_index + 1))
+                reply = await wait(send_request(reader, writer, More(copy.last_index + 1)))
                 if not isinstance(reply, Entries):
                     raise NotJoined("the leader changed during the copy: try again")
                 await asyncio.to_thread(copy.add, reply.entries)
@@ -321,6 +336,28 @@ class Membership:
             await asyncio.to_thread(copy.finish)
         finally:
             await asyncio.to_thread(copy.close)
+
+    async def _wait_for_source(self, source: Hello, address: Address, response: Awaitable[T]) -> T:
+        """Await a response for as long as the source's process is alive. Raises TimeoutError.
+
+        A machine that loses power never closes its connections. A fixed timeout would also abort
+        the snapshot of a large database.
+        """
+        task, failures = asyncio.ensure_future(response), 0
+        try:
+            while failures < PROBE_FAILURES_MAX:
+                await asyncio.wait([task], timeout=PROBE_SECONDS)
+                if task.done():
+                    return task.result()
+                failures += 1
+                with suppress(OSError, LinkRefused):
+                    peer, _ = await self.query_state(address)
+                    if peer.process == source.process:
+                        failures = 0
+            raise TimeoutError(f"{source.name} stopped responding during the copy: try again")
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)  # before its socket is closed
 
     # Incoming requests
 

@@ -25,7 +25,10 @@ from cluster import (
 )
 from cluster.connection_manager import ConnectionManager
 from cluster.handshake import Link
+from cluster.membership import PROBE_FAILURES_MAX
+from cluster.membership_messages import Stands, decode_reply
 from cluster.snapshots import load
+from cluster.streams import FrameWriter
 from tests.cluster.members import SECONDS, Members, Seen, get, peers_of, until, written
 from tests.cluster.tables import Counter, Note, increment, put
 
@@ -320,6 +323,32 @@ async def test_nobody_joins_with_a_damaged_snapshot_and_the_next_one_is_whole(
     b = await members.reopen("b")
     await until(lambda: b.raft.standing)
     assert get(b, Counter, "c") == Counter(name="c", value=1)
+
+
+@pytest.mark.parametrize("stalls_at", ["snapshot", "pieces", "entries"])
+async def test_a_stalled_copy_is_abandoned_only_when_its_source_stops_responding(
+    members: Members, monkeypatch: pytest.MonkeyPatch, stalls_at: str
+) -> None:
+    a, b = await members.open("a"), await members.open("b")
+    stalled, probes, write = asyncio.Event(), 0, FrameWriter.write
+
+    async def stalling_write(self: FrameWriter, content: bytes) -> None:
+        nonlocal probes
+        probes += stalled.is_set() and isinstance(decode_reply(content), Stands)
+        marker = {"snapshot": b"snap-", "entries": b"Entries"}.get(stalls_at)
+        if marker in content[:20] if marker else not content:
+            stalled.set()
+            await asyncio.Future()
+        await write(self, content)
+
+    monkeypatch.setattr(FrameWriter, "write", stalling_write)
+    monkeypatch.setattr("cluster.membership.PROBE_SECONDS", 0.01)
+    joining = asyncio.create_task(b.join(a.address))
+    await until(lambda: probes > PROBE_FAILURES_MAX or joining.done())
+    assert not joining.done()
+    a.streams.suspended = "refuses new connections, and leaves the existing one open"
+    with pytest.raises(TimeoutError, match="a stopped responding"):
+        await joining
 
 
 @pytest.mark.release
