@@ -5,10 +5,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable
+from pathlib import Path
 from typing import Final, Protocol
 
+import msgspec
+
+from cluster import markers
 from cluster.discovery import Peer
-from cluster.errors import ClusterError, LinkRefused
+from cluster.errors import DECODE_ERRORS, ClusterError, LinkRefused
 from cluster.handshake import Address, Hello, format_address
 from cluster.membership import Membership
 from cluster.promises import load_promise, save_promise
@@ -48,16 +52,11 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
     discovery = settings.discovery
     while True:
         peers = [] if discovery is None else await discovery.peers()
-        fresh, clusters = await query_peers(membership, peers, node.address)
+        fresh, clusters, unconfirmed = await query_peers(membership, peers, node.address)
         node.lacks = 0
         if node.has_cluster:
             return
-        if len(clusters) > 1:  # the wrong one would be joined permanently
-            found = " and ".join(map(format_address, clusters))
-            reason = (
-                f"a single cluster, found different ones at {found}: stop the wrong nodes, or "
-                "limit discovery to the members of one cluster"
-            )
+        if reason := _describe_ambiguity(clusters, unconfirmed):  # a join is permanent
             if node.waits_for != reason:
                 log.warning("waiting for %s", reason)
             node.waits_for = reason
@@ -89,10 +88,29 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
         await asyncio.sleep(GATHER_SECONDS)
 
 
+def _describe_ambiguity(clusters: list[Address], unconfirmed: list[Peer]) -> str:
+    """What to wait for if discovery may lead to the wrong cluster; otherwise empty."""
+    found = " and ".join(map(format_address, clusters))
+    remedy = "limit discovery to the members of one cluster"
+    if len(clusters) > 1:
+        return (
+            f"a single cluster, found different ones at {found}: stop the wrong nodes, or {remedy}"
+        )
+    if clusters and unconfirmed:
+        return (
+            f"a response from {', '.join(map(str, unconfirmed))}, because the cluster at {found} "
+            f"was created by a node that left theirs: make them reachable, or {remedy}"
+        )
+    return ""
+
+
 async def query_peers(
     membership: Membership, peers: Iterable[Peer], me: Address
-) -> tuple[dict[str, tuple[Hello, Address]], list[Address]]:
-    """Query all peers. Returns the fresh nodes by name, and one member's address per cluster.
+) -> tuple[dict[str, tuple[Hello, Address]], list[Address], list[Peer]]:
+    """Query all peers.
+
+    Returns the fresh nodes by name, one member's address per cluster, and the unresponsive peers
+    that are known to have been in another cluster.
 
     A cluster without a leader is omitted if another one was restored or recovered from it.
     """
@@ -100,12 +118,15 @@ async def query_peers(
     members: dict[str, Address] = {}
     with_leader: dict[str, Address] = {}
     superseded: set[str] = set()
+    unresponsive: set[Address] = set()
+    former: dict[str, Address] = {}
 
     async def ask(address: Address) -> None:
         try:
             hello, state = await membership.query_state(address)
         except (OSError, TimeoutError, LinkRefused) as error:
             log.debug("%s:%d: %s", *address, error)
+            unresponsive.add(address)
             return
         if hello.process == membership.process:  # this node, under a host name or another address
             return
@@ -114,10 +135,28 @@ async def query_peers(
         elif state.leader or state.members:
             members[hello.cluster] = address
             superseded.update(hello.ancestors)
+            former.update(state.former_peers)
             if state.leader:
                 with_leader[hello.cluster] = address
 
-    found = {(peer.host, peer.port) for peer in peers if peer.port} - {me}
-    await asyncio.gather(*(ask(address) for address in sorted(found)))
+    found = {(peer.host, peer.port): peer for peer in peers if peer.port}
+    await asyncio.gather(*(ask(address) for address in sorted(found.keys() - {me})))
     current = {cluster: at for cluster, at in members.items() if cluster not in superseded}
-    return fresh, sorted((current | with_leader).values())
+    unconfirmed = [
+        found[at] for at in sorted(unresponsive) if found[at].name in former or at in former.values()
+    ]
+    return fresh, sorted((current | with_leader).values()), unconfirmed
+
+
+def save_former_peers(directory: Path, peers: dict[str, Address]) -> None:
+    """Record the other members of the cluster that this node has left. Raises OSError."""
+    markers.write(directory, markers.FORMER_PEERS, msgspec.json.encode(peers).decode())
+
+
+def load_former_peers(directory: Path) -> dict[str, Address]:
+    """The peers that `save_former_peers` recorded. A damaged file must not prevent a start."""
+    try:
+        content = markers.read(directory, markers.FORMER_PEERS) or "{}"
+        return msgspec.json.decode(content, type=dict[str, Address])
+    except DECODE_ERRORS:
+        return {}

@@ -8,6 +8,8 @@ from cluster.files import replace_file, sync_directory
 
 FORMER_MEMBER = "former-member"
 """The node left its cluster or was removed. The file holds the member ID that it had."""
+FORMER_PEERS = "former-peers"
+"""The other members of the cluster that the node left, as JSON: their addresses by name."""
 DRAINED = "drained"
 NAME = "name"
 """The node name under which this data was last used."""

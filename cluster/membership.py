@@ -109,6 +109,10 @@ class LocalNode(Protocol):
         """Whether this node left its cluster or was removed, so that its data is empty or stale."""
 
     @property
+    def former_peers(self) -> dict[str, Address]:
+        """The other members of the cluster that this node left, until it joins one."""
+
+    @property
     def rebuilding(self) -> bool:
         """Whether this node is resynchronizing, or is checking whether it may."""
 
@@ -424,7 +428,15 @@ class Membership:
         if node.former_member:  # discovery must not mistake it for the cluster
             known, leader = {}, ""
         return Stands(
-            False, raft.applied, known, leader, out, node.drained, may_rejoin, node.rebuilding
+            False,
+            raft.applied,
+            known,
+            leader,
+            out,
+            node.drained,
+            may_rejoin,
+            node.rebuilding,
+            {name: at for name, at in node.former_peers.items() if not _named(raft.members, name)},
         )
 
     def _promise(self, peer: Hello | None) -> Reply:

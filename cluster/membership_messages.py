@@ -24,6 +24,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
 
     `may_rejoin`: no operator removed the requester, so it can be added as a replica.
     `rebuilding`: the node has set its data aside or is about to, and then does not vote.
+    `former_peers`: by name, the members of a cluster that the node left before it began this one.
     """
 
     fresh: bool
@@ -34,6 +35,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
     drained: bool = False
     may_rejoin: bool = False
     rebuilding: bool = False
+    former_peers: dict[str, Address] = {}
 
 
 class Promise(msgspec.Struct, frozen=True, tag=True):

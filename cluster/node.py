@@ -29,7 +29,7 @@ from cluster.errors import (
     NotJoined,
 )
 from cluster.files import free_bytes, is_read_only, used_bytes
-from cluster.forming import join_or_form
+from cluster.forming import join_or_form, load_former_peers, save_former_peers
 from cluster.handshake import PROTOCOL, Address, Hello, Link, close_socket, format_address
 from cluster.integrity import Integrity
 from cluster.lock import LOCK, acquire_lock
@@ -79,6 +79,7 @@ class Node:
         """Set when the application must close this node and open it again."""
         self.waits_for = ""
         self.lacks = 0
+        self._former_peers = load_former_peers(settings.directory)
         self._resync: resync.Resync | None = None
         self._rebuild_requests = 0
         self._duplicates: Duplicates | None = None
@@ -674,6 +675,9 @@ class Node:
         directory = self.settings.directory
         # Without the marker, the empty cluster of the next start would look healthy.
         markers.write(directory, markers.FORMER_MEMBER, self.raft.member)
+        book = self._book.addresses
+        others = self.raft.members - {self.raft.member}
+        save_former_peers(directory, {name_of(one): book.get(one, ("", 0)) for one in others})
         recovery.archive_data(directory)
 
     # Incoming connections
@@ -981,6 +985,10 @@ class _LocalNode:
     @property
     def former_member(self) -> bool:
         return self._node.former_member
+
+    @property
+    def former_peers(self) -> dict[str, Address]:
+        return self._node._former_peers
 
     @property
     def rebuilding(self) -> bool:

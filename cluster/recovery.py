@@ -80,7 +80,7 @@ def adopt_joined_data(directory: Path) -> None:
             if (directory / part).is_dir():
                 shutil.rmtree(directory / part)
             rename_durably(made / part, directory / part)
-    for mark in (PROMISE, ALONE, markers.FORMER_MEMBER):
+    for mark in (PROMISE, ALONE, markers.FORMER_MEMBER, markers.FORMER_PEERS):
         (directory / mark).unlink(missing_ok=True)
     shutil.rmtree(made)
 

@@ -3,6 +3,7 @@
 import pytest
 
 from cluster import NotJoined, markers
+from cluster.discovery import Peer
 from tests.cluster.members import Seen, get, peers_of, until
 from tests.cluster.tables import Counter, increment
 
@@ -40,6 +41,27 @@ async def test_discovery_ignores_a_former_member(members):
     assert c.waits_for == "3 fresh nodes, found c"
     seen.found = peers_of(a, b)
     await until(lambda: c.has_cluster and get(c, Counter, "c") is not None)
+
+
+@pytest.mark.parametrize("listed_by", ["name", "address"])
+async def test_discovery_does_not_join_the_new_cluster_of_a_former_member_by_mistake(
+    members, listed_by
+):
+    a = await members.open("a")
+    b = await members.join("b", a)
+    await b.leave()
+    b.start_new_cluster()
+    b = await members.reopen("b")
+    await a.close()
+    seen = Seen(b)
+    seen.found.append(
+        Peer("a", "localhost", a.address[1]) if listed_by == "name" else Peer("", *a.address)
+    )
+    c = await members.open("c", clustering=True, discovery=seen)
+    await until(lambda: "a response from" in c.waits_for or c.has_cluster)
+    assert not c.has_cluster
+    seen.found[1] = Peer("not_started_yet", "127.0.0.2", a.address[1])
+    await until(lambda: c.has_cluster)
 
 
 async def test_a_removed_node_remembers_its_removal_until_it_starts_a_new_cluster(
