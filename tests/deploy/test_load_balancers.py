@@ -100,6 +100,10 @@ def test_a_client_cannot_choose_its_ip_address(balancer, nodes):
     assert list(filter(None, seen)) == [["127.0.0.1"]]
 
 
+def test_large_cookies_of_other_sites_in_the_domain_are_accepted(balancer):
+    served_by(balancer, "GET", "/", headers=BROWSER | {"Cookie": "other=" + "a" * 12_000})
+
+
 def test_requests_prefer_ready_nodes_and_fall_back_to_readable_ones(balancer, nodes):
     a, b, c = nodes
     a.statuses = {"/health/ready": 503, "/health/read": 503}
