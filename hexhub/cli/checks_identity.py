@@ -25,4 +25,10 @@ def identity_findings(state: dict[str, Any]) -> Iterator[Finding]:
     for folder, reason in state.get("set_aside", {}).items():
         problem = f"this node replaced its tables, because {reason}"
         fix = f"delete {folder} unless you need its writes; {MANUAL}"
+        if state.get("role") == "joining":  # the folder may hold the only copy of some writes
+            problem = f"this node is replacing its tables, because {reason}"
+            fix = (
+                f"keep {folder} until it has caught up. If the other voters cannot form a "
+                "majority, run `hexhub cluster recover` on an intact member"
+            )
         yield Finding("history", "note", problem, fix)

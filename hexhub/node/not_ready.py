@@ -39,6 +39,8 @@ class NotReadyHandler:
             value: object = cluster_members.state(self._node, 1, insider=self._insider)
         else:
             message = "this node is not part of a cluster yet; retry or use another node"
+            if self._insider and path == "/cluster/join":
+                message = "this node joins its cluster automatically; see hexhub cluster status"
             if (seen := self._node.status()).lacks:
                 message += f"; waiting for {cluster_members.waiting_reason(seen)}"
             if seen.refused:

@@ -16,13 +16,13 @@ from hexhub.schema import schema
 
 
 async def _ask(
-    folder: Path, method: str, path: str, about: NodeSettings | None = None
+    folder: Path, method: str, path: str, about: NodeSettings | None = None, insider: bool = False
 ) -> tuple[int, Any, Any]:
     node = await Node.open(about or NodeSettings(name="n", directory=folder), schema)
     async with asyncio.timeout(120):
         while about is not None and not node.status().waits_for:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
-    runner = ServerRunner(Server(NotReadyHandler(node, insider=False)))
+    runner = ServerRunner(Server(NotReadyHandler(node, insider=insider)))
     await runner.setup()
     try:
         await TCPSite(runner, "127.0.0.1", 0).start()
@@ -79,3 +79,9 @@ async def test_it_tells_what_it_knows_of_the_cluster(tmp_path: Path) -> None:
     assert status == 503
     assert body["node"] == "n"
     assert "disk_free" not in body
+
+
+async def test_a_manual_join_reports_that_the_node_joins_automatically(tmp_path: Path) -> None:
+    status, _, body = await _ask(tmp_path, "POST", "/cluster/join", insider=True)
+    assert status == 503
+    assert body["message"].startswith("this node joins its cluster automatically")
