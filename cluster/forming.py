@@ -143,7 +143,9 @@ async def query_peers(
     await asyncio.gather(*(ask(address) for address in sorted(found.keys() - {me})))
     current = {cluster: at for cluster, at in members.items() if cluster not in superseded}
     unconfirmed = [
-        found[at] for at in sorted(unresponsive) if found[at].name in former or at in former.values()
+        found[at]
+        for at in sorted(unresponsive)
+        if found[at].name in former or at in former.values()
     ]
     return fresh, sorted((current | with_leader).values()), unconfirmed
 
