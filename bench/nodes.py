@@ -9,12 +9,13 @@ import sys
 import time
 import urllib.request
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 TICKS = os.sysconf("SC_CLK_TCK")
 START_S = 120.0
+SERVE = ("hexhub", "serve")
 
 
 @dataclass(frozen=True)
@@ -38,8 +39,9 @@ class BenchNode:
         """Return the server process and its descendants."""
         found = [self.process.pid]
         for pid in found:
-            for children in Path(f"/proc/{pid}/task").glob("*/children"):
-                found += [int(child) for child in children.read_text().split()]
+            with suppress(OSError):  # a child or a thread exited in the meantime
+                for children in Path(f"/proc/{pid}/task").glob("*/children"):
+                    found += [int(child) for child in children.read_text().split()]
         return found
 
     def memory(self) -> tuple[int, int]:
@@ -148,9 +150,7 @@ def free_port() -> int:
 
 
 @contextmanager
-def node(
-    folder: Path, program: Sequence[str] = ("hexhub", "serve"), /, **settings: str
-) -> Iterator[BenchNode]:
+def node(folder: Path, program: Sequence[str] = SERVE, /, **settings: str) -> Iterator[BenchNode]:
     """Start a node on a data directory without waiting for readiness. Stop it after the block."""
     port = free_port()
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -16,6 +16,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -136,10 +137,12 @@ def measure(members: list[BenchNode], publishers: int, seconds: float) -> Figure
     )
 
 
-def start(stack: ExitStack, folder: Path, count: int, workers: int) -> list[BenchNode]:
+def start(
+    stack: ExitStack, folder: Path, count: int, workers: int, program: Sequence[str] = nodes.SERVE
+) -> list[BenchNode]:
     """One node, or members of a cluster, ready."""
     if count == 1:
-        member = stack.enter_context(nodes.node(folder / "one", WORKERS=str(workers)))
+        member = stack.enter_context(nodes.node(folder / "one", program, WORKERS=str(workers)))
         member.wait_for("/health/ready")
         return [member]
     ports = [nodes.free_port() for _ in range(count)]
@@ -148,6 +151,7 @@ def start(stack: ExitStack, folder: Path, count: int, workers: int) -> list[Benc
         stack.enter_context(
             nodes.node(
                 folder / f"n{at}",
+                program,
                 WORKERS=str(workers),
                 NODE_NAME=f"n{at}",
                 CLUSTERING_ENABLED="true",

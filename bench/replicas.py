@@ -22,7 +22,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
@@ -42,12 +42,15 @@ Pairs = list[tuple[float, float]]
 class Cluster:
     """Three voters and their replicas. The nodes stop when `stack` closes."""
 
-    def __init__(self, stack: ExitStack, folder: Path) -> None:
+    def __init__(
+        self, stack: ExitStack, folder: Path, program: Sequence[str] = nodes.SERVE
+    ) -> None:
         self._stack = stack
+        self._program = program
         self._folder = folder
         self._numbers = itertools.count()
         self.replicas: list[BenchNode] = []
-        self.voters = publish.start(stack, folder, 3, 1)
+        self.voters = publish.start(stack, folder, 3, 1, program)
         self.key = self.voters[0].key()
         self.leader = next(each for each in self.voters if status(each)["role"] == "leader")
         for _ in range(20):  # starts the worker processes that inspect packages
@@ -75,7 +78,7 @@ class Cluster:
         )
         settings = {each: self.leader.environment[each] for each in shared}
         settings |= {"NODE_NAME": name, "CLUSTER_PORT": port, "CLUSTER_ROLE": "replica"}
-        program = ("bench.delayed_link" if delay else "hexhub", "serve")
+        program = ("bench.delayed_link", "serve") if delay else self._program
         node = self._stack.enter_context(nodes.node(self._folder / name, program, **settings))
         self.replicas.append(node)
         return node
