@@ -14,6 +14,7 @@ from hexhub.sites.shared import cluster_join_audit, hub_config
 from hexhub.task_runner import Task
 from hexhub.tasks import (
     audit_chain,
+    cache_cleanup,
     download_totals,
     expired_rows,
     expiring_keys,
@@ -47,6 +48,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         path=config.data_dir / saved_lists.FOLDER / "erased",
         cluster_id=lambda: hub.node.status().cluster,
     ).task()
+    yield cache_cleanup.task(store, hub.files.small_blobs, hub.files.git)
     yield expired_rows.task(store, now)
     yield pending_revocations.task(hub.node, now)
     yield expiring_keys.task(store, now)

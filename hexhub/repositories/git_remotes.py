@@ -72,6 +72,14 @@ class GitRemotes:
             [each for each in releases if each.outer_checksum in damaged],
         )
 
+    def checksums(self) -> list[bytes]:
+        """Return the checksums of the tarballs whose commit ID is cached."""
+        return list(self._commits)
+
+    def discard(self, checksum: bytes) -> None:
+        """Evict the commit ID of a tarball, if it is cached."""
+        self._commits.pop(checksum, None)
+
     async def _commit(self, checksum: bytes) -> str | None:
         try:
             pack = await self._open(checksum)
@@ -85,7 +93,7 @@ class GitRemotes:
         try:
             return await self._unpacked.get("git", checksum)
         except Damaged:
-            self._commits.pop(checksum, None)  # so that the next ref list omits the release
+            self.discard(checksum)  # so that the next ref list omits the release
             raise
         except OSError as error:
             raise Unavailable(f"cannot build the Git objects: {error.strerror}") from error

@@ -21,3 +21,11 @@ class SmallBlobs:
         """Cache an object's content in memory, unless it is larger than the whole cache."""
         if len(body) <= self._kept.maxsize:
             self._kept[checksum] = body
+
+    def checksums(self) -> list[bytes]:
+        """Return the checksums of the cached objects."""
+        return list(self._kept)
+
+    def discard(self, checksum: bytes) -> None:
+        """Evict an object, if it is cached."""
+        self._kept.pop(checksum, None)
