@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hexhub.errors import HubError, NotFound
-from hexhub.mirror import builds, installs
+from hexhub.mirror import builds, installs, retained_flags
 from hexhub.mirror.prefetch import FileResult, wait_for_download
 
 if TYPE_CHECKING:
@@ -46,6 +46,8 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
         return FileResult(path, "stale", "offline mode" if offline else "revalidation failed")
     retained = copy.row.retained
     if retained is not None and mirror.now() < retained.until:
-        # An export has only the signed entry, which may be a replay.
-        return FileResult(path, "current", DROPPED.format(until=retained.until))
+        package = await mirror.releases.cached_entry(file)
+        if package is None or retained_flags.affects(package, retained):
+            # An export has only the signed entry, which may be a replay.
+            return FileResult(path, "current", DROPPED.format(until=retained.until))
     return FileResult(path, "current")

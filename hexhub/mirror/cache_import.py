@@ -1,7 +1,7 @@
 """Imports files that another hub exported. The result does not depend on the order of imports.
 
 Of two copies of a file, the one that the upstream confirmed later wins. The other still proves
-which releases once existed, and newer signed lists prove which of them were removed.
+which releases and advisories once existed, and newer signed lists prove which releases were removed.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from hexhub.mirror import verification
 from hexhub.mirror.file_cache import CachePolicy
 from hexhub.mirror.prefetch import FileResult
 from hexhub.mirror.release_status import State
+from hexhub.mirror.retained_flags import RETAINED_FOR, RowFlags
 from hexhub.mirror.signed_lists import SignedLists
 from hexhub.mirror.upstream import Fetched
 from hexhub.mirror.upstream_removals import versions_of
@@ -93,28 +94,44 @@ class CacheImport:
         files, name = self._mirror.verified, path.removeprefix(PACKAGES)
         new = await files.on_thread(lambda: files.unseal_package(fetched.read(), name))
         old, lists = self._mirror.copies.get(path), await self._lists()
-        before = await self._mirror.releases.cached_entry(name)
+        before = None
+        with suppress(HubError):  # the cached bytes may be lost
+            before = await files.read_package(old) if old is not None else None
         if old is not None and self._is_superseded(old, fetched, at):
             if before is not None:
                 ours_at = self._removals.validated_at(old)
                 await self._removals.record_missing(new, at, versions_of(before), ours_at)
+                await self._retain_superseded_flags(old, new, before)
             return await self._store_if_newer(path, kind, fetched, at)
         if lists is not None and not await self._record_unlisted(new, at, lists):
             await self._removals.evict_package(name, lists.as_of)
             return FileResult(path, "removed", REMOVED)
 
-        async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+        async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> RowFlags:
             if old is not None and before is not None:
                 _refuse_rollback(before, self._removals.validated_at(old), new, at, lists)
                 await self._removals.record_changes(old, before, new, at)
             else:
                 self._removals.evict_republished(new)
+            return await files.compare_flags(old, before, new, fetched.size, at)
 
         result = await self._store_if_newer(path, replace(kind, verify=verify), fetched, at)
         for version in self._removals.versions(name):
             if self._mirror.releases.known(name, version, new).state is State.PRESENT:
                 self._removals.unmark_tarball(name, version)
         return result
+
+    async def _retain_superseded_flags(
+        self, row: CachedFile, older: wire.RegistryPackage, cached: wire.RegistryPackage
+    ) -> None:
+        """Retain the flags that the cached entry would have dropped if it had arrived second."""
+        since = row.validated_at or row.fetched_at
+        if self._removals.validated_at(row) >= since + RETAINED_FOR:
+            return
+        flags = await self._mirror.verified.compare_flags(row, older, cached, row.size, since)
+        current = self._mirror.copies.get(row.path)
+        if flags.retained is not None and current is not None and current.checksum == row.checksum:
+            self._mirror.copies.put(msgspec.structs.replace(current, retained=flags.retained))
 
     async def _add_archive(
         self, path: str, kind: CachePolicy, fetched: Fetched, at: datetime

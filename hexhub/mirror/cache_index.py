@@ -33,8 +33,8 @@ ATTEMPTS_MAX = 720
 """Retry limit of one flush task. The next write starts a new task."""
 WAITING_MAX = 20_000
 BATCH_MAX = 500
-RETAINED_BYTES_MAX = 64 * 1024
-"""Retained flags per batch. They are the only part of a row that grows with a package."""
+FLAG_BYTES_MAX = 64 * 1024
+"""Listed and retained flags per batch. They are the only part of a row that grows with a package."""
 ROWS_AT_ONCE = 200
 USE_EVERY = timedelta(hours=1)
 
@@ -277,8 +277,9 @@ class CacheIndex:
         batch, size = {}, 0
         for path, change in islice(self._waiting.items(), BATCH_MAX):
             batch[path] = change
-            size += len(change.row.retained.entry) if change.row and change.row.retained else 0
-            if size > RETAINED_BYTES_MAX:
+            if (row := change.row) is not None:
+                size += len(row.flags or b"") + len(row.retained.entry if row.retained else b"")
+            if size > FLAG_BYTES_MAX:
                 break
         return batch
 

@@ -24,18 +24,19 @@ from hexhub.formats.checksum import sha256
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fetch_coordinator import SERVING_PEER, FetchCoordinator, ValidatedFile
 from hexhub.mirror.rejected_lists import RejectedLists
+from hexhub.mirror.retained_flags import RowFlags
 from hexhub.mirror.upstream import SMALL, Fetched, Site, Upstream
-from hexhub.schema import CachedFile, RetainedFlags
+from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
 
 T = TypeVar("T")
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
-Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[RetainedFlags | None]]
+Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[RowFlags | None]]
 """Verifies a fetched file, given the cached one. Raises BadUpstreamResponse.
 
-For a package, it returns the flags that the new row retains.
+For a package, it returns the flags of the new row.
 """
 Removed: TypeAlias = Callable[[CachedFile, NotFound], Awaitable[bool]]
 """Confirms that the upstream removed a missing file and, if so, evicts related files."""
@@ -458,12 +459,12 @@ class FileCache:
                 self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
                 return old
             try:
-                retained = await kind.verify(path, fetched, old)
+                flags = await kind.verify(path, fetched, old)
             except BadUpstreamResponse as error:
                 if kind.is_list:
                     self._rejected.add(path, fetched, error)
                 raise
-            row = await self._store_and_index(path, fetched, old, early, retained=retained)
+            row = await self._store_and_index(path, fetched, old, early, flags=flags)
             if lost and old is not None:
                 self._storage.damage.discard(old.checksum)
             return row
@@ -519,7 +520,7 @@ class FileCache:
         old: CachedFile | None,
         settle: Callable[[CachedFile], None] | None = None,
         at: datetime | None = None,
-        retained: RetainedFlags | None = None,
+        flags: RowFlags | None = None,
     ) -> CachedFile:
         """Store a verified file. Call `settle` first if the file can be served from memory."""
         row = CachedFile(
@@ -529,7 +530,8 @@ class FileCache:
             upstream=self._upstream.settings.urls["repo"],
             etag=fetched.etag,
             fetched_at=at or self.now(),
-            retained=retained,
+            retained=flags.retained if flags else None,
+            flags=flags.listed if flags else None,
         )
         # Backpressure: if storage is slower than the upstream, wait instead of filling memory.
         early = settle is not None and self.landing < PENDING_STORES_MAX
@@ -582,11 +584,11 @@ class FileCache:
                 await self._store(fetched, 0.0)
                 return old, True
             return old, False
-        await kind.verify(path, fetched, old)
+        flags = await kind.verify(path, fetched, old)
         self._absent.pop(path, None)
         self._checked.pop(path, None)
-        row = await self._store_and_index(path, fetched, old, at=min(vouched_at, self.now()))
-        return row, True
+        at = min(vouched_at, self.now())
+        return await self._store_and_index(path, fetched, old, at=at, flags=flags), True
 
     def evict(self, path: str) -> None:
         """Evict a file, along with any cached 404 or failure for its path."""

@@ -27,6 +27,7 @@ from hexhub.mirror import retained_flags, verification
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.list_entries import ListEntries
+from hexhub.mirror.retained_flags import RowFlags
 from hexhub.mirror.signed_lists import SignedLists
 from hexhub.mirror.upstream import SMALL, Fetched
 from hexhub.mirror.upstream_removals import UpstreamRemovals
@@ -120,7 +121,7 @@ class VerifiedFiles:
 
     async def _verify_package(
         self, path: str, fetched: Fetched, old: CachedFile | None
-    ) -> RetainedFlags | None:
+    ) -> RowFlags:
         """Reject a rollback, record removals, evict republished tarballs, and retain flags."""
         name = path.removeprefix("packages/")
         new = await self._if_large(lambda: self.unseal_package(fetched.read(), name), fetched.size)
@@ -134,19 +135,35 @@ class VerifiedFiles:
             await self.removals.record_changes(old, before, new)
         self._remember(fetched.checksum, new)
         self._downloaded[name] = fetched.checksum
-        if old is None:
-            return None
-        now = self.cache.now()
-        retained = await self._if_large(
-            lambda: retained_flags.update(old.retained, before, new, now), fetched.size
-        )
-        if retained is not None and retained != old.retained:
+        return await self.compare_flags(old, before, new, fetched.size, self.cache.now())
+
+    async def compare_flags(
+        self,
+        old: CachedFile | None,
+        before: wire.RegistryPackage | None,
+        new: wire.RegistryPackage,
+        size: int,
+        at: datetime,
+    ) -> RowFlags:
+        """Return the flags of the row for `new`, which the upstream first served `at`.
+
+        `before` is an earlier entry as the upstream signed it, or None if `old` is unreadable.
+        """
+        retained, listed = (old.retained, old.flags) if old else (None, None)
+
+        def compare() -> RowFlags:
+            known = before or (retained_flags.decode(listed) if listed else None)
+            dropped = retained_flags.update(retained, known, new, at)
+            return RowFlags(retained_flags.extract(new), dropped)
+
+        flags = await self._if_large(compare, size)
+        if flags.retained is not None and flags.retained != retained:
             structlog.get_logger().warning(
                 "upstream dropped an advisory or security retirement; retaining it",
-                package=name,
-                until=retained.until.isoformat(timespec="seconds"),
+                package=new.name,
+                until=flags.retained.until.isoformat(timespec="seconds"),
             )
-        return retained
+        return flags
 
     async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         before = listed = None

@@ -29,7 +29,8 @@ class CachedFile(Record, kw_only=True):
     release disappeared from the upstream registry. For a package, `confirmed_at` is when the
     upstream confirmed this content after its releases could no longer be replaced.
     For an imported file, `validated_at` is when the exporting hub last validated it, by that hub's
-    clock.
+    clock. `flags` is a copy of a package's advisories and security retirements in the format of
+    `RetainedFlags.entry`, so that the next entry can be compared while storage is unavailable.
     """
 
     path: str
@@ -42,6 +43,7 @@ class CachedFile(Record, kw_only=True):
     confirmed_at: datetime | None = None
     validated_at: datetime | None = None
     retained: RetainedFlags | None = None
+    flags: bytes | None = None
 
 
 @schema.table("kept_uses", key=("path",))

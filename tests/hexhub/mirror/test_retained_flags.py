@@ -7,8 +7,10 @@ import msgspec
 import pytest
 import pytest_asyncio
 
+from hexhub.errors import Unavailable
 from hexhub.formats import registry as wire
 from hexhub.mirror import cache_export, cache_index, retained_flags
+from hexhub.mirror.upstream import Fetched
 from hexhub.schema import CachedFile, RetainedFlags
 from tests.hexhub.domain.catalog.test_advisories import put
 from tests.hexhub.formats.test_osv import advisory
@@ -58,7 +60,6 @@ def test_dropped_or_lowered_advisory_is_retained(new):
         (entry(LOW), entry(CRITICAL, LOW)),
         (entry(CRITICAL), entry(replace(CRITICAL, id="CVE-2", aliases=()))),
         (entry(replace(LOW, severity=None)), entry(LOW)),
-        (entry(LOW), entry(version="2.0.0")),
         (entry(retired=DEPRECATED), entry()),
         (entry(retired=SECURITY), entry(retired=replace(SECURITY, message="other"))),
     ],
@@ -71,8 +72,9 @@ def test_other_changes_retain_nothing(old, new):
 def test_security_retirement_is_retained_and_states_its_expiry(retired):
     new = entry(retired=retired)
     retained = retained_flags.update(None, entry(retired=SECURITY), new, NOW)
+    message = "leaks (no longer listed upstream; applies until at least 2030-01-02 00:00 UTC)"
     assert retained_flags.apply(new, retained).releases[0].retired == replace(
-        SECURITY, message="leaks (no longer listed upstream; applies until 2030-01-02 00:00 UTC)"
+        SECURITY, message=message
     )
 
 
@@ -88,9 +90,18 @@ def test_only_a_newly_dropped_flag_extends_the_period():
     assert ratings(entry(), one) == [("GHSA-1", 1)]
 
 
+def test_flags_apply_to_a_release_that_returns_without_them():
+    without = entry(version="0.9.0")
+    retained = retained_flags.update(None, entry(LOW, CRITICAL), without, NOW)
+    assert retained_flags.apply(without, retained) == without
+    assert not retained_flags.affects(without, retained)
+    retained = retained_flags.update(retained, without, entry(LOW), NOW + HOUR)
+    assert ratings(entry(LOW), retained) == [("GHSA-1", 1), ("GHSA-2", 4)]
+
+
 @pytest_asyncio.fixture
-async def replayed(pair):
-    """A mirror that saw a second, high advisory, and then received the entry from before it."""
+async def earlier(pair):
+    """Make the mirror see a second, high advisory, and return the entry from before it."""
     mirror = pair.hub.hub.mirror
     mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
     for version in ("1.0.0", "1.2.0"):
@@ -101,9 +112,14 @@ async def replayed(pair):
     old = (await pair.get("/packages/acorn")).body
     await put(pair.upstream, advisory(id="GHSA-2"))
     assert await later(pair, HOUR) == 403
-    pair.between.replayed["/packages/acorn"] = old
+    return old
+
+
+@pytest_asyncio.fixture
+async def replayed(pair, earlier):
+    pair.between.replayed["/packages/acorn"] = earlier
     await later(pair, HOUR)
-    assert (await pair.get("/packages/acorn")).body == old
+    assert (await pair.get("/packages/acorn")).body == earlier
     return pair
 
 
@@ -149,12 +165,57 @@ async def test_eviction_accepts_a_withdrawal_immediately(replayed):
     assert (await replayed.get(TARBALL)).status == 200
 
 
-async def test_rows_with_retained_flags_are_written_in_bounded_transactions(hub):
+async def test_replay_is_detected_while_the_cached_entry_is_unreadable(pair, earlier, monkeypatch):
+    mirror = pair.hub.hub.mirror
+    lost, read_package = mirror.copies.get("packages/acorn"), mirror.verified.read_package
+
+    async def read_unless_lost(row, **options):
+        if row.checksum == lost.checksum:
+            raise Unavailable("the bucket is unavailable")
+        return await read_package(row, **options)
+
+    monkeypatch.setattr(mirror.verified, "read_package", read_unless_lost)
+    pair.between.replayed["/packages/acorn"] = earlier
+    assert await later(pair, HOUR) == 403
+
+
+@pytest.mark.parametrize("order", [1, -1])
+async def test_imports_retain_a_dropped_advisory_in_any_order(pair, earlier, order):
+    mirror, path = pair.hub.hub.mirror, "packages/acorn"
+    flagged, now = (await pair.get(f"/{path}")).body, mirror.now()
+    mirror.mirrored.evict(path)
+
+    async def advisories_after(*exports):
+        for body, hours in exports:
+            await mirror.imports.add_file(path, Fetched.small(body, None), now + hours * HOUR)
+        return {each.id for each in (await mirror.releases.cached_entry("acorn")).advisories}
+
+    assert await advisories_after(*[(flagged, -50), (earlier, -30)][::order]) == {
+        "GHSA-1",
+        "GHSA-2",
+    }
+    assert await advisories_after((earlier, -7)) == {"GHSA-1", "GHSA-2"}
+    assert await advisories_after((earlier, -6)) == {"GHSA-1"}
+
+
+async def test_import_of_another_entry_does_not_end_the_period(replayed):
+    mirror, path = replayed.hub.hub.mirror, "packages/acorn"
+    package = await mirror.verified.read_package(mirror.copies.get(path))
+    changed = replace(package, advisories=(replace(package.advisories[0], summary="edited"),))
+    body = wire.seal(wire.encode_package(changed), replayed.upstream.hub.keys.registry.private)
+    result = await mirror.imports.add_file(path, Fetched.small(body, None), mirror.now() + HOUR)
+    assert (result.status, (await replayed.get(TARBALL)).status) == ("fetched", 403)
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [{"retained": RetainedFlags(entry=bytes(20_000), until=NOW)}, {"flags": bytes(20_000)}],
+)
+async def test_rows_with_flags_are_written_in_bounded_transactions(hub, flags):
     index = cache_index.CacheIndex(hub.hub.store)
-    retained = RetainedFlags(entry=bytes(20_000), until=NOW)
     row = CachedFile(path="", checksum=bytes(32), size=1, upstream="", fetched_at=NOW)
     for number in range(100):
-        index.put(msgspec.structs.replace(row, path=f"packages/p{number}", retained=retained))
+        index.put(msgspec.structs.replace(row, path=f"packages/p{number}", **flags))
     assert await index.flush()
     await index.close()
     with hub.hub.store.view() as view:
