@@ -7,10 +7,12 @@ import gc
 import os
 import sys
 from dataclasses import asdict
+from functools import partial
 
 import click
 
 from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.config import Config, service_paths
 from hexhub.errors import CannotStart
 from hexhub.local.ownership import restore_ownership
 from hexhub.storage.s3_client import check_extra
@@ -58,18 +60,25 @@ def serve(
     from hexhub.telemetry import logs
 
     gc.freeze()  # modules live until the process exits
-    config = options.read_config()
+    config = _read_config(options)
     check_extra(config.storage_type, config.backup_dir)
     file = logs.open_file(config.log_file, config.log_file_max)
     log = logs.configure(config.log_format, config.log_level, file)
     try:
-        uvloop.run(serving.serve(config, log, options.read_config))
+        uvloop.run(serving.serve(config, log, partial(_read_config, options)))
     except CannotStart as error:
         if logs.is_pretty(config.log_format, file):
             raise
         # A plain-text error line would break consumers of the JSON log.
         log.error("node failed to start", reason=str(error))
         sys.exit(1)
+
+
+def _read_config(options: Options) -> Config:
+    """Load this node's settings, at startup and on each reload."""
+    config = options.read_config()
+    service_paths.record_settings_file(config)
+    return config
 
 
 def _limit_malloc_arenas() -> None:

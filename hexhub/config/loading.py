@@ -87,10 +87,11 @@ def settings_files(environ: Mapping[str, str], home: Path, directory: Path) -> l
     """
     if named := environ.get(PREFIX + "CONFIG"):
         return [directory / named]
-    usual = [home / SETTINGS_FILE]
-    if service_paths.is_service(environ):
+    # A broken link is an error: ignoring it would revert the access settings to their defaults.
+    usual = [home / SETTINGS_FILE] if os.path.lexists(home / SETTINGS_FILE) else []
+    if service_paths.is_service(environ) and service_paths.has_settings_file():
         usual.append(service_paths.settings_file())
-    return [directory / file for file in usual if os.path.exists(file)]
+    return [directory / file for file in usual]
 
 
 def settings_files_of(launch: Launch) -> list[Path]:

@@ -79,7 +79,7 @@ def read_service() -> Service:
             directory = Path(value.removeprefix("-"))
     for file in files:  # systemd lets these files override Environment=, whatever the order
         path = Path(file.removeprefix("-"))
-        if _may_exist(path):
+        if service_paths.may_exist(path):
             try:
                 for name, value in parse_environment(read(path, "environment file")).items():
                     variables[name] = Variable(value, f"file {path}")
@@ -88,14 +88,6 @@ def read_service() -> Service:
     environ = {name: variable.value for name, variable in variables.items()}
     home = home_from_environment({"HOME": os.path.expanduser(f"~{user}")} | environ)
     return Service(Launch(variables | options, directory, home), user, problem)
-
-
-def _may_exist(path: Path) -> bool:
-    try:
-        path.stat()
-    except OSError as error:
-        return isinstance(error, PermissionError)
-    return True
 
 
 def _default_directives() -> list[tuple[str, str, str]]:

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import errno
 import json
+import os
 import subprocess
 import sys
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
-from hexhub.cli import health
+from hexhub.cli import health, serve
+from hexhub.cli.node import Options
 from hexhub.config import data_directories, load, service_paths
+from hexhub.errors import CannotStart
 from hexhub.local import nodes
 from tests.hexhub.cli.commands import operated, run
 
@@ -88,6 +93,58 @@ def test_service_reads_both_settings_files(machine):
     assert load({}, checkout=machine.data, home=machine.data).anonymous_read == "true"
     refused = machine.run("config", "init")
     assert (refused.code, f"{machine.data}/hexhub.toml already exists" in refused.err) == (5, True)
+
+
+def deny_access(monkeypatch, folder):
+    """Make a directory unsearchable. Its mode would not restrict root."""
+
+    def denying(real):
+        def stat(path, *arguments, **options):
+            if str(path).startswith(f"{folder}/"):
+                raise PermissionError(errno.EACCES, "Permission denied")
+            return real(path, *arguments, **options)
+
+        return stat
+
+    monkeypatch.setattr(os, "stat", denying(os.stat))
+    monkeypatch.setattr(os, "lstat", denying(os.lstat))
+    monkeypatch.setattr(Path, "open", denying(Path.open))
+
+
+@pytest.fixture
+def read_service_config(machine, monkeypatch):
+    """Load the settings as the service does at startup and on a reload."""
+    machine.data.mkdir()
+    monkeypatch.setenv("STATE_DIRECTORY", str(machine.data))
+    return lambda: serve._read_config(Options(None, None, hub=""))
+
+
+def test_service_refuses_a_settings_file_that_became_inaccessible(
+    machine, monkeypatch, read_service_config
+):
+    machine.write("hexhub.toml", "anonymous_read = false\n")
+    assert read_service_config().anonymous_read == "false"
+    with monkeypatch.context() as patch:
+        deny_access(patch, machine.etc)
+        with pytest.raises(CannotStart, match=r"hexhub\.toml cannot be read: Permission denied"):
+            read_service_config()
+    (machine.etc / "hexhub.toml").unlink()
+    assert read_service_config().anonymous_read == "true"
+
+
+def test_service_without_a_settings_file_needs_no_access_to_its_directory(
+    machine, monkeypatch, read_service_config
+):
+    deny_access(monkeypatch, machine.etc)
+    for _ in range(2):
+        assert read_service_config().files == ()
+
+
+@pytest.mark.parametrize("folder", ["data", "etc"])
+def test_broken_link_to_the_settings_file_is_an_error(machine, read_service_config, folder):
+    (machine.folder / folder / "hexhub.toml").symlink_to(machine.folder / "unmounted.toml")
+    with pytest.raises(CannotStart, match=r"hexhub\.toml cannot be read"):
+        read_service_config()
 
 
 def test_check_notes_a_setting_that_the_unit_overrides(machine):
