@@ -28,6 +28,7 @@ step() {
   [ "$FAILURE" != "after $1" ]
 }
 rotate() { new=$(cat); { cmp -s running data || [ "$new" = "$(cat data)" ]; } && echo "$new" > data; }
+ready() { cmp -s running data; }
 store() { cat > hub/secret; }
 restart() { cp hub/secret running; cmp -s running data || touch outage; }
 kubectl() {
@@ -38,7 +39,12 @@ kubectl() {
     delete) step restart ;;
   esac
 }
-hexhub() { [ "$1" != secret ] || { step rotate < "$4" && step store < "$4"; }; }
+hexhub() {
+  case $1 in
+    secret) step rotate < "$4" && step store < "$4" ;;
+    health) step ready ;;
+  esac
+}
 systemctl() { [ "$1" != start ] || step restart; }
 """
 PAGES = {"kubernetes.md": 1, "secret-rotation.md": 0}
@@ -88,6 +94,13 @@ def test_repeating_the_block_completes_a_failed_rotation(terminal, failure):
     assert terminal.paste() == 0
     assert terminal.read("running") == terminal.read("data") != OLD
     assert terminal.saved_secrets() - {OLD} == {terminal.read("data")}
+
+
+@pytest.mark.parametrize("terminal", ["secret-rotation.md"], indirect=True)
+def test_the_secret_stays_pending_until_the_node_is_ready(terminal):
+    """`systemctl start` succeeds even if the node then exits."""
+    assert terminal.paste("before ready") != 0
+    assert terminal.read("etc/pending-secret") == terminal.read("data")
 
 
 def test_the_next_rotation_uses_another_secret(terminal):
