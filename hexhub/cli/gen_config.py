@@ -70,6 +70,15 @@ def _https_port(config: Config) -> int:
     return url.port if is_public and url.port else 443
 
 
+def _sites(config: Config) -> list[tuple[str, int]]:
+    """The host and HTTPS port of the hub, followed by those of DOCS_HOST."""
+    sites = [(_host(config), _https_port(config))]
+    if config.docs_host is not None:
+        host, port = _split_port(config.docs_host)
+        sites.append((host, int(port or 443)))
+    return list(dict.fromkeys(sites))
+
+
 @gen_config.command("nginx")
 @node_option
 @click.pass_obj
@@ -78,11 +87,12 @@ def nginx(options: Options, given: tuple[str, ...]) -> None:
     config = options.config
     servers = "\n".join(f"    server {each} max_fails=0;" for each in node_addresses(config, given))
     name = _host(config)
+    hosts, ports = map(dict.fromkeys, zip(*_sites(config), strict=True))
     text = _render_template(
         "nginx",
         servers=servers,
-        name=name,
-        port=str(_https_port(config)),
+        names=" ".join(hosts),
+        listeners="\n".join(f"    listen {port} ssl;" for port in ports),
         certificate=f"{TLS}/{name}.pem",
         key=f"{TLS}/{name}.key",
     )
@@ -99,8 +109,10 @@ def caddy(options: Options, given: tuple[str, ...], tls_internal: bool) -> None:
     """Print a Caddyfile with automatic TLS."""
     config = options.config
     servers = " ".join(node_addresses(config, given))
-    host, port = _host(config), _https_port(config)
-    name = (f"[{host}]" if ":" in host else host) + ("" if port == 443 else f":{port}")
+    name = ", ".join(
+        (f"[{host}]" if ":" in host else host) + ("" if port == 443 else f":{port}")
+        for host, port in _sites(config)
+    )
     tls = "\ttls internal\n" if tls_internal else ""
     click.echo(_render_template("caddy", name=name, servers=servers, tls=tls), nl=False)
 

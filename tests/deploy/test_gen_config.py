@@ -134,6 +134,16 @@ def test_proxies_listen_on_the_port_of_the_public_url() -> None:
     assert "\nlocalhost {\n" in generated("caddy", HEXHUB_URL="")
 
 
+def test_proxies_serve_the_documentation_host() -> None:
+    docs = {"DOCS_HOST": "docs.example.org"}
+    assert "\nhub.example.org, docs.example.org {\n" in generated("caddy", **docs)
+    server = "{\n    listen 443 ssl;\n    server_name hub.example.org docs.example.org;"
+    assert server in generated("nginx", **docs)
+    docs = {"DOCS_HOST": "hub.example.org:8443"}
+    assert "\nhub.example.org, hub.example.org:8443 {\n" in generated("caddy", **docs)
+    assert "listen 8443 ssl;\n    server_name hub.example.org;" in generated("nginx", **docs)
+
+
 def test_ipv6_nodes_get_brackets_and_a_port() -> None:
     servers = "reverse_proxy [fd00::1]:4000 [fd00::2]:4000 [fd00::3]:4000 {"
     options = ("--node", "[fd00::1]", "--node", "fd00::2", "--node", "[fd00::3]:4000")
