@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 from hexhub.cli import node_files
 from hexhub.cli.local_node import LocalNode
-from hexhub.config import Config, check_listening, declared, service_paths
+from hexhub.config import SETTINGS_FILE, Config, check_listening, declared, service_paths
 from hexhub.config.launch import Launch
 from hexhub.config.loading import settings_files_of
 from hexhub.config.sources import find, find_misspelled, read_sources
@@ -82,8 +82,13 @@ def check_files_and_variables(node: LocalNode) -> Iterator[Finding]:
     names = {*os.environ, *(node.launch.variables if node.launch else ())}
     for name, meant in find_misspelled(sorted(names)).items():
         yield Finding("settings", "note", f"{name} is not a setting", f"did you mean {meant}?")
+    config = node.own_config
+    unread = node.data_dir / SETTINGS_FILE
+    if os.path.exists(unread) and unread.resolve() not in map(Path.resolve, config.files):
+        fix = f"set HEXHUB_CONFIG={unread}, or remove the file"
+        yield Finding("settings", "note", f"the node does not read {unread}", fix)
     if node.service is not None and node.launch is not None:
-        yield from _check_unit_settings(node.launch, node.own_config)
+        yield from _check_unit_settings(node.launch, config)
 
 
 def _check_unit_settings(launch: Launch, config: Config) -> Iterator[Finding]:
@@ -184,7 +189,9 @@ def check_certificate(config: Config) -> Iterator[Finding]:
 
     try:
         found = x509.load_pem_x509_certificate(config.tls_cert.read_bytes())
-        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(config.tls_cert, config.tls_key)
+        # Without a password, an encrypted key would prompt for one.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(config.tls_cert, config.tls_key, password="")
     except (OSError, ValueError) as error:
         yield Finding("certificate", "bad", f"TLS_CERT and TLS_KEY: {error}", "renew both files")
         return

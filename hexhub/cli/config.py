@@ -7,7 +7,12 @@ from dataclasses import asdict
 import click
 
 from hexhub import trust_store
-from hexhub.cli.checks_local import check_extras, check_files_and_variables
+from hexhub.cli.checks_local import (
+    check_certificate,
+    check_extras,
+    check_files_and_variables,
+    check_key_files,
+)
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.local_node import warn
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
@@ -61,6 +66,10 @@ def config_check(options: Options, as_json: bool) -> None:
         if finding.level == "bad":
             raise Failed(f"{finding.said}: run `{finding.fix}`")
         warn(f"{finding.said}: {finding.fix}")
+    # Only warnings: these files may be accessible only to the node, as systemd credentials are.
+    for finding in (*check_key_files(settings), *check_certificate(settings)):
+        if finding.level == "bad":
+            warn(f"{finding.about}: {finding.said}: {finding.fix}")
     show({"valid": True, "good": True}, as_json, "the settings are valid")
 
 

@@ -154,6 +154,19 @@ def test_check_notes_a_setting_that_the_unit_overrides(machine):
     assert f"the service overrides data_dir in {machine.etc}/hexhub.toml" in output.err
 
 
+def test_check_notes_a_settings_file_that_the_node_does_not_read(machine):
+    file = machine.folder / "volume/hexhub.toml"
+    file.parent.mkdir()
+    file.write_text("anonymous_read = false\n")
+    assert f"does not read {file}" in machine.run("config", "check", DATA_DIR="volume").err
+    assert not machine.run("config", "check", DATA_DIR="volume", HEXHUB_CONFIG=str(file)).err
+
+
+@pytest.mark.parametrize("names", [("TLS_CERT", "TLS_KEY"), ("UPSTREAM_PUBLIC_KEY_FILE",)])
+def test_check_warns_about_a_key_file_that_cannot_be_loaded(machine, names):
+    assert names[0] in machine.run("config", "check", **dict.fromkeys(names, "missing.pem")).err
+
+
 def test_check_refuses_tracing_without_its_extra(machine, monkeypatch):
     monkeypatch.setitem(sys.modules, "opentelemetry", None)
     monkeypatch.delitem(sys.modules, "hexhub.telemetry.otel", raising=False)
