@@ -28,6 +28,8 @@ class Mail(Record, kw_only=True):
     error: str | None = None
     username: str | None = None
     """The recipient's account, if any."""
+    requires: tuple[str, ...] = ()
+    """The organizations that the recipient must still belong to. "" is hub administration."""
 
 
 @schema.table("networks", key=("network",))

@@ -32,7 +32,9 @@ def notify_administrators(
     values = {"name": ", ".join(new)}
     administrators = [user.username for user in users.administrators(tx)]
     if administrators:
-        mail_queue.queue_for_users(tx, administrators, "without_administrator", values, now)
+        mail_queue.queue_for_users(
+            tx, administrators, "without_administrator", values, now, about=[mail_queue.HUB]
+        )
     elif operator is not None:
         mail_queue.queue(tx, operator, "without_administrator", values, now)
     return new

@@ -115,7 +115,9 @@ def _announce(
     if organization == HUB:
         values |= {"organization": "the hub", "hub": "yes"}
         recipients = [user.username for user in tx.scan(User) if user.admin]
-    mail_queue.queue_for_users(tx, recipients, "member_keys_left", values, now)
+    mail_queue.queue_for_users(
+        tx, recipients, "member_keys_left", values, now, about=[organization]
+    )
 
 
 def _received_invitations(tx: Transaction, username: str, organization: str) -> list[Invitation]:

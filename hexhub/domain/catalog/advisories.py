@@ -145,7 +145,7 @@ def _notify_owners(
             "link": f"/packages/{full_name}",
         }
         recipients = packages.notification_recipients(tx, package) or [repository]
-        mail_queue.queue_for_users(tx, recipients, "advisory", values, now)
+        mail_queue.queue_for_users(tx, recipients, "advisory", values, now, about=[repository])
 
 
 def _row(entry: osv.Vulnerability) -> Advisory:

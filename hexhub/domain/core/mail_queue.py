@@ -3,6 +3,8 @@
 The sending node claims a row, so that a cluster sends each email once. A claim expires after a
 minute in case the node fails. Sent rows are retained without their template values, which may
 contain a secret link.
+
+An email can wait for weeks, so `claim` checks the recipient's access again.
 """
 
 from __future__ import annotations
@@ -29,6 +31,8 @@ ATTEMPTS_MAX = 20
 KEPT_FOR = timedelta(days=30)
 ERROR_LENGTH_MAX = 500
 BATCH_MAX = 200
+HUB = ""
+"""In place of an organization: the hub's administration."""
 
 OPTIONAL = frozenset(
     {
@@ -63,6 +67,7 @@ def queue(
     now: datetime,
     *,
     username: str | None = None,
+    requires: tuple[str, ...] = (),
 ) -> None:
     """Queue an email, which is sent after the transaction commits.
 
@@ -78,6 +83,7 @@ def queue(
             values=dict(values),
             due=moment,
             username=username,
+            requires=requires,
         )
     )
 
@@ -88,22 +94,31 @@ def queue_for_users(
     template: str,
     values: Mapping[str, str],
     now: datetime,
+    *,
+    about: Iterable[str] = (),
 ) -> None:
     """Queue an email to users and organizations, once per address.
 
     An organization's recipients are its administrators, or all members if it has none. Users who
     are disabled, unsubscribed or without an address are skipped.
+
+    The email is canceled if a recipient loses access to an organization that it is about: one that
+    it is addressed to, `values["organization"]`, or one in `about`, which may also include `HUB`.
     """
-    addresses: dict[str, str] = {}
+    scopes = set(about)
+    if organization := values.get("organization"):
+        scopes.add(organization)
+    addresses: dict[str, tuple[str, tuple[str, ...]]] = {}
     for username in usernames:
         for user in _recipients(tx, username):
             if user.primary is None or user.disabled:
                 continue
             if template in OPTIONAL and template in user.muted:
                 continue
-            addresses[user.primary.address] = user.username
-    for address, username in addresses.items():
-        queue(tx, address, template, values, now, username=username)
+            held = (scope for scope in {*scopes, username} if _has_access(tx, user, scope))
+            addresses[user.primary.address] = user.username, tuple(sorted(held))
+    for address, (username, requires) in addresses.items():
+        queue(tx, address, template, values, now, username=username, requires=requires)
 
 
 def queue_for_owner(
@@ -128,6 +143,12 @@ def _recipients(view: View, username: str) -> list[User]:
     return [user for user in found if user is not None]
 
 
+def _has_access(view: View, user: User | None, scope: str) -> bool:
+    if user is None or user.disabled:
+        return False
+    return user.admin if scope == HUB else view.get(Membership, scope, user.username) is not None
+
+
 def due(view: View, now: datetime, count: int) -> list[MailKey]:
     """Return the keys of the emails that are due."""
     found = islice(view.find(Mail, "due"), count)
@@ -136,10 +157,15 @@ def due(view: View, now: datetime, count: int) -> list[MailKey]:
 
 
 def claim(tx: Transaction, key: MailKey, now: datetime) -> Mail | None:
-    """Claim an email for sending. Returns None if it is no longer due."""
+    """Claim an email for sending. Returns None if it is no longer due, or was canceled."""
     mail = tx.get(Mail, *key)
     if mail is None or mail.due is None or mail.due > _moment(now):
         return None
+    for scope in mail.requires:
+        if not _has_access(tx, tx.get(User, mail.username or ""), scope):
+            reason = f"canceled: the recipient lost access to {scope or 'hub administration'}"
+            tx.put(msgspec.structs.replace(mail, due=None, error=reason))
+            return None
     claimed = msgspec.structs.replace(mail, due=_moment(now + CLAIM_FOR))
     tx.put(claimed)
     return claimed

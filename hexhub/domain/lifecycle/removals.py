@@ -270,4 +270,6 @@ def _notify_owners(
     if not named or package.repository in named:
         recipients += administrators
     values = {"package": package.name, "version": version, "reason": reason}
-    mail_queue.queue_for_users(tx, recipients, "package_removed", values, now)
+    mail_queue.queue_for_users(
+        tx, recipients, "package_removed", values, now, about=[package.repository]
+    )

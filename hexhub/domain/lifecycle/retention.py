@@ -316,7 +316,9 @@ def record_run(
         else f"/packages/{row.package}?show=manage",
     }
     recipients = owners if row.package and owners else [row.repository]
-    mail_queue.queue_for_users(tx, recipients, "releases_expired", values, now)
+    mail_queue.queue_for_users(
+        tx, recipients, "releases_expired", values, now, about=[row.repository]
+    )
 
 
 def restorable(

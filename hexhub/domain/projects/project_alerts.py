@@ -211,12 +211,15 @@ def _is_due(row: ProjectDigest, now: datetime) -> bool:
     return bool(row.waiting) and (row.sent_at is None or row.sent_at + MAIL_EVERY <= now)
 
 
+def _organizations_of(line: str) -> tuple[str, ...]:
+    found = LINE_ORGANIZATIONS.match(line)
+    return found.groups(PUBLIC) if found else ()
+
+
 def _may_read(view: View, username: str, line: str) -> bool:
     """Whether the user still has access to a finding, which can wait a day for its digest."""
-    found, actor = LINE_ORGANIZATIONS.match(line), Actor(user=view.get(User, username))
-    return found is not None and all(
-        permissions.may_see(view, actor, name) for name in found.groups(PUBLIC)
-    )
+    names, actor = _organizations_of(line), Actor(user=view.get(User, username))
+    return bool(names) and all(permissions.may_see(view, actor, name) for name in names)
 
 
 def send_digests(tx: Transaction, usernames: Iterable[str], now: datetime) -> None:
@@ -231,5 +234,6 @@ def send_digests(tx: Transaction, usernames: Iterable[str], now: datetime) -> No
             continue
         lines = {f"line{n:02d}": each for n, each in enumerate(readable)}
         lines |= {"line99": f"and {row.more} more"} if row.more else {}
-        mail_queue.queue_for_users(tx, [username], "project_affected", lines, now)
+        about = {name for line in readable for name in _organizations_of(line)}
+        mail_queue.queue_for_users(tx, [username], "project_affected", lines, now, about=about)
         tx.put(ProjectDigest(username=username, sent_at=now))

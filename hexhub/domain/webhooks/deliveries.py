@@ -130,7 +130,8 @@ def _disable_webhook(
         "link": webhooks.page_path(organization),
     }
     administrators = [] if organization else [user.username for user in users.administrators(tx)]
-    mail_queue.queue_for_users(tx, administrators or [organization], "hook_off", values, now)
+    recipients = administrators or [organization]
+    mail_queue.queue_for_users(tx, recipients, "hook_off", values, now, about=[organization])
 
 
 def delete_old(tx: Transaction, now: datetime) -> int:

@@ -11,8 +11,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hexhub.domain.accounts import users
+from hexhub.domain.accounts import suspension, users
 from hexhub.domain.core import mail_queue, validation
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import accounts, removals
 from hexhub.schema import Mail
 from hexhub.task_runner import TaskRunner
 from tests.hexhub import hubs
@@ -76,6 +78,69 @@ async def test_a_person_who_does_not_want_a_mail_gets_none(hub: TestHub, mailbox
     await hub.hub.sender.send_due()
 
     assert mailbox.messages == []
+
+
+@pytest.mark.parametrize("loss", ["removed", "suspended", "deleted"])
+async def test_queued_email_is_canceled_when_its_recipient_loses_access(
+    hub: TestHub, mailbox: Mailbox, loss: str
+) -> None:
+    mara, olaf = await hub.user("mara"), await hub.user("olaf")
+    await hub.organization("acme", mara, olaf="admin")
+    await hub.hub.sender.send_due()
+    mailbox.messages.clear()
+    store, now = hub.hub.store, hub.hub.now()
+    for version in ("1.0.0", "1.1.0"):
+        await olaf.publish(tarball("core", version, {"a": b""}), repository="acme")
+    await store.transact(removals.remove_release, OPERATOR, "acme", "core", "1.1.0", "leak", now)
+    await mara.post("/api/orgs/acme/keys", {"name": "deploy"})
+    await olaf.post("/api/keys", {"name": "laptop"})
+
+    if loss == "removed":
+        await mara.delete("/api/orgs/acme/members/olaf")
+    else:
+        end = suspension.suspend if loss == "suspended" else accounts.delete
+        await store.transact(end, OPERATOR, "olaf", now)
+    await hub.hub.sender.send_due()
+
+    with store.view() as view:
+        rows = [mail for mail in view.scan(Mail) if mail.error]
+    assert {(mail.to, mail.error) for mail in rows} == {
+        ("olaf@example.org", "canceled: the recipient lost access to acme")
+    }
+    assert {mail.template for mail in rows} == {
+        "release_published",
+        "package_removed",
+        "key_created",
+    }
+    assert not waiting(hub)
+    received = {"mara@example.org": "", "olaf@example.org": ""}
+    for position, message in enumerate(mailbox.messages):
+        received[message["To"]] += mailbox.part(position, "plain")
+    assert "deploy" in received["mara@example.org"]
+    assert "laptop" in received["olaf@example.org"]
+    assert "acme" not in received["olaf@example.org"]
+
+
+async def test_email_for_hub_administrators_is_canceled_by_a_demotion(
+    hub: TestHub, mailbox: Mailbox
+) -> None:
+    store, now = hub.hub.store, hub.hub.now()
+    for name in ("mara", "olaf"):
+        await hub.user(name)
+        await store.transact(users.set_admin, OPERATOR, name, True, now)
+    await hub.hub.sender.send_due()
+    mailbox.messages.clear()
+    values = {"name": "acme"}
+    await store.transact(
+        lambda tx: mail_queue.queue_for_users(
+            tx, ["mara", "olaf"], "without_administrator", values, now, about=[mail_queue.HUB]
+        )
+    )
+
+    await store.transact(users.set_admin, OPERATOR, "olaf", False, now)
+    await hub.hub.sender.send_due()
+
+    assert [message["To"] for message in mailbox.messages] == ["mara@example.org"]
 
 
 async def test_a_refused_change_sends_nothing(hub: TestHub, mailbox: Mailbox) -> None:

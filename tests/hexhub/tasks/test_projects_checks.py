@@ -113,6 +113,7 @@ async def test_a_delayed_digest_omits_organizations_that_the_user_left(
 
     assert packages_in_second_digest("mara") == expected
     assert packages_in_second_digest("olaf") == ["acorn", "beta/ledger"]
+    assert [mail.requires for mail in mails(hub) if mail.username == "olaf"][1] == ("acme", "beta")
 
 
 async def test_who_sent_a_bad_lock_knows_already(
