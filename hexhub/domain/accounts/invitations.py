@@ -46,15 +46,7 @@ def is_valid(view: View, row: Invitation, now: datetime) -> bool:
         if key is None or key.revoked(key.updated_at):
             return False
         return permissions.allows(Actor(key=key), ADMINISTERS, row.organization)
-    kind, _, name = row.invited_by.partition(":")
-    if kind != "user":
-        return True
-    user = view.get(User, name)
-    if user is None or user.disabled:
-        return False
-    if row.privileged and user.admin:
-        return True
-    return organizations.role_of(view, row.organization, name) == "admin"
+    return not row.invited_by.startswith("user:") or memberships.sender_may_invite(view, row)
 
 
 def invite(

@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.schema import FormerMember, GroupRole, Membership, User
+from hexhub.schema import FormerMember, GroupRole, Invitation, Membership, User
 
 ROLES = ("read", "write", "admin")
 """In ascending order. Each role includes the previous ones."""
@@ -54,6 +54,24 @@ def highest(*roles: str | None) -> str | None:
     return max((role for role in roles if role is not None), key=ROLES.index, default=None)
 
 
+def sender_may_invite(view: View, row: Invitation) -> bool:
+    """Whether the user who sent an invitation still has the role to send it."""
+    user = view.get(User, row.invited_by.removeprefix("user:"))
+    if user is None or user.disabled:
+        return False
+    if row.privileged and user.admin:
+        return True
+    return _effective_role(view, row.organization, user.username) == "admin"
+
+
+def _delete_lapsed_invitations(tx: Transaction, organization: str, username: str) -> None:
+    """Delete the invitations that a demotion invalidated, so that a promotion restores none."""
+    rows = tx.scan(Invitation) if organization == HUB else tx.scan(Invitation, organization)
+    for row in [row for row in rows if row.invited_by == f"user:{username}"]:
+        if not sender_may_invite(tx, row):
+            tx.delete(row)
+
+
 def _store_roles(
     tx: Transaction,
     organization: str,
@@ -94,6 +112,8 @@ def _set_effective_role(
     """Write the effective role if it has changed."""
     if role == _effective_role(tx, organization, username):
         return
+    if role == "admin":
+        _delete_lapsed_invitations(tx, organization, username)
     if organization == HUB:
         user = tx.get(User, username)
         assert user is not None

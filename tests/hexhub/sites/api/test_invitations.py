@@ -61,3 +61,14 @@ async def test_expired_invitations_do_not_count_toward_the_limit(hub, mara, monk
     assert (await mara.post(PATH, {"email": "b@example.org"})).status == 422
     hub.clock.ahead = invitations.LIFETIME + hub.minute
     assert (await mara.post(PATH, {"email": "b@example.org"})).status == 201
+
+
+async def test_a_promotion_does_not_restore_invitations(hub: TestHub, mara: Person) -> None:
+    olaf = await hub.user("olaf")
+    await mara.post("/api/orgs/acme/members", {"name": "olaf", "role": "admin"})
+    for sender, email in ((mara, "kim@example.org"), (olaf, "nina@example.org")):
+        assert (await sender.post(PATH, {"email": email, "role": "admin"})).status == 201
+
+    for role in ("read", "admin"):
+        assert (await mara.post("/api/orgs/acme/members/olaf", {"role": role})).status == 200
+        assert [row["email"] for row in (await mara.get(PATH)).value] == ["kim@example.org"]
