@@ -90,8 +90,9 @@ def warning_from_cookie(call: Call) -> str | None:
 
 
 def _text(until: dict[str, int]) -> str:
+    # Rounded up to the minute, because the time is an upper bound.
     members = ", ".join(
-        f"{name} (until {datetime.fromtimestamp(end, UTC):%Y-%m-%d %H:%M} UTC at the latest)"
+        f"{name} (until {datetime.fromtimestamp(end + 59, UTC):%Y-%m-%d %H:%M} UTC at the latest)"
         for name, end in until.items()
     )
     return f"Saved, but these unreachable nodes may still apply the old permissions: {members}"
