@@ -9,6 +9,7 @@ import click
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.org import org
+from hexhub.formats import group_advice
 from hexhub.formats.control_characters import for_terminal
 from hexhub.formats.shell import quote_argument
 
@@ -49,7 +50,10 @@ def set_role(options: Options, organization: str, username: str, role: str, as_j
     """Change the role of a member."""
     path = f"/orgs/{quote_segment(organization)}/members/{quote_segment(username)}"
     value = options.request("POST", path, body={"role": role})
-    show(value, as_json, f"{value['username']} has the {value['role']} role in {organization}")
+    text = f"{value['username']} has the {value['role']} role in {organization}"
+    if value["role"] != role:
+        text = group_advice.still_has_role(value["username"], value["role"])
+    show(value, as_json, text)
 
 
 @member.command("remove")

@@ -12,6 +12,7 @@ from hexhub.cli.deleting import Consent, confirmation_options
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, format_table, quote_segment, show
+from hexhub.formats import group_advice
 
 
 def _password(from_stdin: bool) -> dict[str, object]:
@@ -145,10 +146,7 @@ def user_admin(options: Options, name: str, remove: bool, as_json: bool) -> None
     )
     text = f"{name} is {'no longer ' if remove else ''}an administrator"
     if remove and value["user"]["admin"]:
-        text = (
-            f"Removed the manual role, but {name} is still an administrator through an SSO group. "
-            "Remove the user from that group at the identity provider."
-        )
+        text = group_advice.still_administrator(name)
     show(value, as_json, text)
 
 

@@ -12,6 +12,7 @@ from hexhub.domain.accounts import credentials, memberships, offboarding, users
 from hexhub.domain.core import audit, audit_params, mail_queue, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, InvalidAsText, NotFound
+from hexhub.formats import group_advice
 from hexhub.schema import (
     ExpectedMember,
     FormerMember,
@@ -195,14 +196,6 @@ def set_role(
     return changed
 
 
-def role_retained(member: Membership) -> str:
-    """Explain why `set_role` returned a higher role than the requested one."""
-    return (
-        f"Changed the manual role, but {member.username} still has the {member.role} role through "
-        "an SSO group. Remove the user from that group at the identity provider."
-    )
-
-
 def _admin_by_group(view: View, member: Membership) -> bool:
     row = view.get(GroupRole, member.organization, member.username)
     return row is not None and row.role == "admin"
@@ -233,10 +226,7 @@ def remove_member(
     member = tx.get(Membership, name, user.username)
     if member is not None and tx.get(GroupRole, name, user.username) is not None:
         _remove_manual_role(tx, origin, organization, user, member, now)
-        return offboarding.Report(
-            not_removed=f"Removed the manual role, but {user.username} is still a member of {name} "
-            "through an SSO group. Remove the user from that group at the identity provider."
-        )
+        return offboarding.Report(not_removed=group_advice.still_member(user.username, name))
     if (former := tx.get(FormerMember, name, user.username)) is not None:
         tx.delete(former)
         revoke_access(tx, origin, user.username, name, now)

@@ -9,6 +9,7 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.accounts.offboarding import Report
 from hexhub.domain.core.audit import Origin
+from hexhub.formats import group_advice
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -105,16 +106,18 @@ async def add(call: Call) -> StreamResponse:
 @routes.post("/orgs/{organization}/members/{who}", allow=access.ORGANIZATION_ADMIN)
 async def set_role(call: Call) -> StreamResponse:
     """Change a member's role."""
-    name, who = call.path["organization"], call.path["who"]
+    name, who, role = call.path["organization"], call.path["who"], call.parameter("role")
 
-    def change(tx: Transaction, origin: Origin) -> str:
+    def change(tx: Transaction, origin: Origin) -> Membership:
         permissions.require_access(tx, origin.actor, name, "admin")
-        role = call.parameter("role")
-        return organizations.set_role(tx, origin, name, who, role, call.now).username
+        return organizations.set_role(tx, origin, name, who, role, call.now)
 
-    username = await call.hub.store.revoke(change, call.origin)
+    member = await call.hub.store.revoke(change, call.origin)
+    if member.role != role:
+        advice = group_advice.still_has_role(member.username, member.role)
+        call.message = responses.quoted_message(advice)
     with call.hub.store.view() as view:
-        return _member(call, view, name, username)
+        return _member(call, view, name, member.username)
 
 
 @routes.delete("/orgs/{organization}/members/{who}", allow=access.ORGANIZATION_ADMIN)

@@ -242,6 +242,10 @@ async def test_a_demotion_that_a_group_overrides_is_not_confirmed(node):
     for path in ("/orgs/acme/members/vera", "/admin/organizations/acme/members"):
         page = await browser.post(path, {"csrf": csrf, "who": "vera", "role": "read"})
         assert "still has the admin role" in page.text
+    output = await node("org", "member", "role", "acme", "vera", "read")
+    assert (output.code, "still has the admin role" in output.out) == (0, True)
+    response = await node.mara.post(f"{ORG}/members/vera", {"role": "read"})
+    assert "still has the admin role" in response.headers["x-hex-message"]
 
 
 async def test_removing_a_non_member_reports_that_nothing_changed(node):

@@ -8,6 +8,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import emails, organizations, suspension, users
 from hexhub.errors import Invalid, NotFound
+from hexhub.formats import group_advice
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, Package, User
@@ -19,10 +20,6 @@ from hexhub.sites.web.common.form_pipelines import form_text
 routes = Routes(pipeline.administration)
 
 NOT_YOURSELF = "You cannot disable, suspend or demote your own account. Ask another administrator."
-STILL_ADMINISTRATOR = (
-    "Removed the manual role, but {} is still an administrator through an SSO group. "
-    "Remove the user from that group at the identity provider."
-)
 
 
 @routes.get("/users", allow=pipeline.READ_ACCESS)
@@ -116,7 +113,7 @@ async def change_user(call: Call) -> StreamResponse:
             except Invalid as error:
                 return _render_users(call, status=422, wrong=form_errors.format_error(error.errors))
             if act == "demote" and user.admin:
-                return _render_users(call, wrong=STILL_ADMINISTRATOR.format(user.username))
+                return _render_users(call, wrong=group_advice.still_administrator(user.username))
         case "verify-email":
             try:
                 await call.hub.store.transact(
@@ -210,7 +207,8 @@ async def put_member(call: Call) -> StreamResponse:
         elif there:
             member = await store.revoke(organizations.set_role, origin, name, who, role, now)
             if member.role != role:
-                return _render_organizations(call, wrong=organizations.role_retained(member))
+                advice = group_advice.still_has_role(member.username, member.role)
+                return _render_organizations(call, wrong=advice)
         else:
             await store.transact(organizations.add_member, origin, name, who, role, now)
     except Invalid as error:

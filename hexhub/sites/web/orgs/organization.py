@@ -18,7 +18,7 @@ from hexhub.domain.accounts.organization_keys import ADMINISTERS
 from hexhub.domain.auth import keys
 from hexhub.domain.rules import policies
 from hexhub.errors import Forbidden, Invalid, NotFound
-from hexhub.formats import key_presets
+from hexhub.formats import group_advice, key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
@@ -272,7 +272,8 @@ async def change_member(call: Call) -> StreamResponse:
                 organizations.set_role, call.origin, found.name, who, role, call.now
             )
             if member.role != role:
-                return await _page(call, tab="members", wrong=organizations.role_retained(member))
+                advice = group_advice.still_has_role(member.username, member.role)
+                return await _page(call, tab="members", wrong=advice)
         else:
             report = await revoke(
                 organizations.remove_member, call.origin, found.name, who, call.now
