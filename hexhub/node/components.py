@@ -97,6 +97,12 @@ async def _open_local(config: Config) -> LocalStorage:
     folder = config.storage_path
     if config.storage_type == "hybrid" and (folder / MARKERS).exists():
         folder /= "cache"  # a cluster stores its objects here, and cache eviction would delete them
+    try:
+        await asyncio.to_thread(folder.mkdir, parents=True, exist_ok=True)
+    except OSError as error:
+        raise CannotStart(
+            f"{folder} cannot be created: {error.strerror}. Set STORAGE_PATH to a writable directory"
+        ) from None
     return await asyncio.to_thread(LocalStorage, folder, journals=journals)
 
 

@@ -11,6 +11,7 @@ import pytest
 
 from hexhub.config import check_data_dir, data_directories, find_home, load, make_data_dir
 from hexhub.errors import CannotStart
+from hexhub.node.components import open_storage
 from tests.ports import free_port
 
 
@@ -93,3 +94,10 @@ def test_the_directory_of_another_user_is_one_line(tmp_path: Path, command: list
     said = done.stdout + done.stderr
     assert len(said.splitlines()) == 1, said
     assert f"{theirs} cannot be used: permission denied" in said
+
+
+async def test_unusable_storage_path_is_a_startup_error(tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    config = load({"STORAGE_PATH": "file/objects"}, checkout=tmp_path)
+    with pytest.raises(CannotStart, match=r"Not a directory\. Set STORAGE_PATH"):
+        await open_storage(config)
