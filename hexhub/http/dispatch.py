@@ -156,7 +156,7 @@ class Dispatcher:
     ) -> StreamResponse:
         if not response.prepared:
             if (late := stale_permissions.issue_warning(call)) is not None:
-                call.message = responses.quoted_message(late)
+                responses.prepend_message(call, late)
             if self.closing:
                 response.force_close()
             response.headers["X-Request-Id"] = request_id

@@ -88,7 +88,7 @@ def _with_client_message(call: Call, message: str | None) -> str | None:
     """Append the `x-hex-message` text to the message for clients that crash on that header."""
     if call.message is None or not client_workarounds.crashes_on_message(call.user_agent):
         return message
-    advice = call.message.split('"')[1]
+    advice = _unquoted(call.message)
     return message if advice in (message or "") else f"{message}\n{advice}"
 
 
@@ -244,3 +244,12 @@ def empty(status: int = 204, *, headers: Mapping[str, str] | None = None) -> Res
 def quoted_message(text: str, level: str = "warn") -> str:
     """A value for `x-hex-message`, in the quotes that Hex looks for."""
     return '"' + re.sub(r'[^ -~]|["\\]', "", text) + f'";level={level}'
+
+
+def prepend_message(call: Call, text: str) -> None:
+    """Put a warning before the response's `x-hex-message`. Hex prints only one such header."""
+    call.message = quoted_message(f"{text}. {_unquoted(call.message)}" if call.message else text)
+
+
+def _unquoted(message: str) -> str:
+    return message.split('"')[1]

@@ -106,3 +106,19 @@ async def test_a_browser_reads_on_the_next_page_who_could_not_be_told(
     shown = (await browser.get("/dashboard")).text
     assert "these unreachable nodes may still apply the old permissions: hub.2 (until 20" in shown
     assert "hub-3 (until 20" in shown
+
+
+async def test_the_warning_does_not_replace_the_outcome_of_a_removal(
+    hub: TestHub, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    olaf = await hub.user("olaf")
+    await hub.organization("beta", olaf)
+    vera = await hub.user("vera")
+    await olaf.post("/api/orgs/beta/members", {"name": "vera", "role": "admin"})
+    await vera.post("/api/orgs/beta/keys", {"name": "deploy"})
+    monkeypatch.setattr(Node, "stale_members", lambda node, index: {"hub2": 600.0})
+
+    message = (await olaf.delete("/api/orgs/beta/members/vera")).headers["x-hex-message"]
+
+    assert "may still apply the old permissions: hub2" in message
+    assert message.endswith('still active: key deploy";level=warn')
