@@ -142,5 +142,9 @@ class StorageFull(Unavailable):
     """The storage backend has no space for an object (503)."""
 
 
+class StorageReadOnly(Unavailable):
+    """The file system is read-only."""
+
+
 class CannotStart(HubError):
     """The node's configuration prevents it from running. The message states the fix."""

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Container, Iterable
 from datetime import datetime
 
-from hexhub.errors import NotFound, StorageFull
+import structlog
+
+from hexhub.errors import NotFound, StorageFull, StorageReadOnly
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk_reserve import DiskReserve
@@ -15,9 +18,14 @@ from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
 
+WARNING_INTERVAL_S = 300.0
+
 
 class HybridStorage:
-    """The bucket is authoritative. `size_max` limits the cache, in bytes."""
+    """The bucket is authoritative, so a failure of the cache's disk fails no read or upload.
+
+    `size_max` limits the cache, in bytes.
+    """
 
     def __init__(self, bucket: S3Storage, local: LocalStorage, spool: Spool, size_max: int) -> None:
         self.bucket = bucket
@@ -36,6 +44,7 @@ class HybridStorage:
         self._pinned: dict[bytes, int] = {}
         """Objects that may be the only copy. They do not count toward `size_max`."""
         self._fetching: dict[bytes, asyncio.Task[None]] = {}
+        self._next_warning_at = 0.0
         self.hits = 0
         self.misses = 0
 
@@ -92,12 +101,15 @@ class HybridStorage:
         """Open an object from the local cache and mark it as used, or else from the bucket."""
         try:
             blob = await self._local.open(checksum)
-        except (NotFound, Damaged):
+        except (NotFound, Damaged, OSError):
             self.misses += 1
             return await self._open_uncached(checksum)
         self.hits += 1
         self._mark_used(checksum, blob.size)
-        await self._local.renew(checksum, blob.size)
+        try:
+            await self._local.renew(checksum, blob.size)
+        except OSError as error:
+            self._report_disk_error(error)
         return blob
 
     async def _open_uncached(self, checksum: bytes) -> Blob:
@@ -111,7 +123,10 @@ class HybridStorage:
             await asyncio.shield(task)
             return await self._local.open(checksum)
         except (StorageFull, NotFound):
-            return await self.bucket.open(checksum)
+            pass
+        except (OSError, StorageReadOnly) as error:
+            self._report_disk_error(error)
+        return await self.bucket.open(checksum)
 
     async def _fetch(self, checksum: bytes) -> None:
         blob = await self.bucket.open(checksum)
@@ -136,7 +151,10 @@ class HybridStorage:
         try:
             async with self.reserve.claim(spooled.size, headroom=True):
                 await self._local.put(spooled)
-        except (OSError, StorageFull):
+        except StorageFull:
+            return
+        except (OSError, StorageReadOnly) as error:
+            self._report_disk_error(error)
             return
         self._mark_used(spooled.checksum, spooled.size)
         await self._evict()
@@ -154,8 +172,17 @@ class HybridStorage:
             self._size -= size
             if checksum in self.damage:  # the repair of the bucket needs this copy
                 self._pinned[checksum] = size
-            else:
+                continue
+            try:
                 await self._local.drop(checksum)
+            except OSError as error:
+                self._pinned[checksum] = size  # until the next scrub tries again
+                self._report_disk_error(error)
+
+    def _report_disk_error(self, error: Exception) -> None:
+        if time.monotonic() >= self._next_warning_at:
+            self._next_warning_at = time.monotonic() + WARNING_INTERVAL_S
+            structlog.get_logger().warning("the object cache's disk failed", error=str(error))
 
     async def redirect(self, checksum: bytes) -> str | None:
         """Return a presigned download URL, or None if this node must serve the object."""

@@ -26,7 +26,7 @@ from typing import ParamSpec, Protocol, TypeVar
 from cachetools import FIFOCache
 
 from cluster import DataInUse
-from hexhub.errors import NotFound, StorageFull, Unavailable
+from hexhub.errors import NotFound, StorageFull, StorageReadOnly
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged as Damaged
 from hexhub.storage.group_commit import OBJECT_MAX, GroupCommit
@@ -496,11 +496,11 @@ def sync_folder(folder: Path) -> None:
 
 
 def translate_write_error(error: OSError) -> Exception:
-    """Map a full disk to StorageFull and a read-only disk to Unavailable."""
+    """Map a full disk to StorageFull and a read-only disk to StorageReadOnly."""
     if error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
         return StorageFull("no space left on the server's disk")
     if error.errno == errno.EROFS:
-        return Unavailable("the disk is read-only")
+        return StorageReadOnly("the disk is read-only")
     return error
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import hashlib
 import os
 from collections.abc import AsyncIterator
@@ -10,6 +11,7 @@ from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
@@ -312,6 +314,22 @@ async def test_a_copy_with_a_flipped_bit_is_fetched_again(
     assert await read(again, checksum) == b"sound" * 100
     assert copy.read_bytes() == b"sound" * 100
     await fresh.close()
+
+
+@pytest.mark.parametrize("code", [errno.EROFS, errno.EIO])
+async def test_a_failed_cache_disk_does_not_fail_reads_or_uploads(hybrid, spool, monkeypatch, code):
+    storage, _ = hybrid
+    cold, warm = await put(storage, spool, b"cold"), await put(storage, spool, b"warm")
+    await storage._local.drop(cold)
+    failing = ["_touch", "_move", "_drop"] + ["_open"] * (code == errno.EIO)
+    for name in failing:
+        monkeypatch.setattr(storage._local, name, Mock(side_effect=OSError(code, "failed")))
+
+    new = await put(storage, spool, b"new")
+    assert [await read(storage, each) for each in (cold, warm, new)] == [b"cold", b"warm", b"new"]
+    storage.size_max, size = 1, storage.cached_bytes
+    await storage.unpin(damaged=())  # as the scrub does
+    assert storage.cached_bytes == size
 
 
 async def test_copies_of_an_earlier_run_are_taken_up(
