@@ -198,7 +198,7 @@ def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> Non
 
 async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]:
     from hexhub.node import components
-    from hexhub.storage.local import LocalStorage
+    from hexhub.storage.local import LocalStorage, is_read_only
     from hexhub.storage.migrate import Report, migrate
     from hexhub.storage.s3 import S3Storage
     from hexhub.storage.spool import Spool
@@ -210,13 +210,20 @@ async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]
         done = report.there + report.copied + len(report.failed)
         bar.show(done, report.wanted, f", {report.copied_bytes} bytes copied")
 
+    try:
+        config.storage_path.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        raise Failed(f"{config.storage_path} cannot be created: {error.strerror}") from None
+    read_only = is_read_only(config.storage_path)
+    if read_only and to == "local":
+        raise Failed(f"{config.storage_path} is not writable: correct STORAGE_PATH or its disk")
     bucket = await S3Storage.connect(components.bucket_of(config))
     local = LocalStorage(config.storage_path)
     try:
         await bucket.check()
         source, target = (local, bucket) if to == "s3" else (bucket, local)
-        # A copy can be renamed into place from here. The parent directory may not be writable.
-        with tempfile.TemporaryDirectory(dir=config.storage_path) as folder:
+        # A copy can be renamed into place from STORAGE_PATH. Its parent may not be writable.
+        with tempfile.TemporaryDirectory(dir=None if read_only else config.storage_path) as folder:
             spool = Spool(Path(folder) / "spool")
             report = await migrate(source, target, spool, progress, read_back=read_back)
     except HubError as error:

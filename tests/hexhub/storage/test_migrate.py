@@ -116,6 +116,21 @@ async def test_the_command_does_not_write_beside_the_storage(s3_server, tmp_path
     assert (storage.parent.stat().st_mtime, list(storage.iterdir())) == (0, [])
 
 
+@pytest.mark.parametrize(("to", "code"), [("s3", 0), ("local", 1)])
+async def test_the_command_only_reads_a_read_only_storage(s3_server, tmp_path, to, code):
+    bucket, storage = await buckets.make_bucket(s3_server), tmp_path / "objects"
+    local = LocalStorage(storage)
+    await put(local, Spool(tmp_path / "spool"), b"rescued")
+    await local.close()
+    os.utime(storage, (0, 0))  # permissions would not stop root
+    environ = {name.upper(): text for name, text in settings(s3_server, bucket.name).items()}
+    environ |= {"DATA_DIR": str(tmp_path / "data"), "STORAGE_PATH": str(storage)}
+    with patch("hexhub.storage.local.is_read_only", return_value=True):
+        output = await asyncio.to_thread(run, "storage", "migrate", "--to", to, environ=environ)
+    assert (output.code, storage.stat().st_mtime) == (code, 0), output
+    assert "1 copied" in output.out if to == "s3" else "is not writable" in output.err
+
+
 @pytest.mark.release
 def test_a_node_moves_to_a_bucket_by_its_commands(s3_server: str, tmp_path: Path) -> None:
     bucket = asyncio.run(buckets.make_bucket(s3_server))
