@@ -14,6 +14,7 @@ from hexhub.derived import release_lists
 from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import advisories, registry
 from hexhub.domain.core import audit
+from hexhub.domain.lifecycle import removals
 from hexhub.domain.projects import projects
 from hexhub.formats import registry as wire
 from hexhub.formats.version import sort_key
@@ -90,6 +91,22 @@ async def test_a_large_release_list_is_read_once_on_a_thread(
     assert {each.status for each in found} == {200}
     assert RELEASES <= read[Release] < 2 * RELEASES
     assert on_loop[Release] < 10
+
+
+async def test_a_profile_omits_a_package_that_is_removed_during_its_load(
+    hub, mara, releases, monkeypatch
+):
+    async def remove(key):
+        await hub.hub.jobs.operations.run(
+            removals.remove_package, audit.OPERATOR, *key, "malware", hub.hub.now()
+        )
+
+    monkeypatch.setattr(release_lists, "THREAD_FROM", RELEASES)
+    monkeypatch.setattr(hub.hub.releases, "_load", remove)
+    hub.hub.releases._entries.clear()
+    page = await mara.get("/users/mara", Accept="text/html")
+    assert page.status == 200
+    assert b"No packages" in page.body
 
 
 async def test_a_large_registry_entry_is_built_once_on_a_thread(hub, releases):

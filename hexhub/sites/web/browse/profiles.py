@@ -41,9 +41,10 @@ async def show(call: Call) -> StreamResponse:
         key=attrgetter("package", "repository"),
     )
     part, pager = paginate(call, seen)
-    shown = await time_slices.read(
+    found = await time_slices.read(
         call.hub.store, part, lambda view, owner: (owner, _summary(view, call, owner))
     )
+    shown = [(owner, summary) for owner, summary in found if summary is not None]
     versions = [(owner.repository, owner.package, version) for owner, (_, version) in shown]
     return pages.page(
         "browse/profile.html",
@@ -55,8 +56,11 @@ async def show(call: Call) -> StreamResponse:
     )
 
 
-def _summary(view: View, call: Call, owner: Owner) -> tuple[str, str]:
-    """Description and newest version of a package."""
-    package = packages.find(view, call.actor, owner.repository, owner.package)
+def _summary(view: View, call: Call, owner: Owner) -> tuple[str, str] | None:
+    """Description and newest version of a package, or None if it was just moved or removed."""
+    try:
+        package = packages.find(view, call.actor, owner.repository, owner.package)
+    except NotFound:
+        return None
     newest = call.hub.releases.get_in_slice(view, package.repository, package.name).latest
     return package.meta.description or "", newest.version if newest else ""
