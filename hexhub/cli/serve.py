@@ -2,23 +2,19 @@
 
 from __future__ import annotations
 
-import ctypes
 import gc
-import os
 import sys
 from dataclasses import asdict
 from functools import partial
 
 import click
 
+from hexhub import allocator
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.config import Config, service_paths
 from hexhub.errors import CannotStart
 from hexhub.local.ownership import restore_ownership
 from hexhub.storage.s3_client import check_extra
-
-M_ARENA_MAX = -8
-"""From glibc's malloc.h."""
 
 
 @click.command()
@@ -52,7 +48,7 @@ def serve(
     # Beside a busy thread, the event loop waits this long for the interpreter lock after every
     # system call. The default is 5 ms.
     sys.setswitchinterval(0.001)
-    _limit_malloc_arenas()
+    allocator.limit_arenas()
     # Imported here: no other command needs the server, and all should start quickly.
     import uvloop
 
@@ -79,13 +75,6 @@ def _read_config(options: Options) -> Config:
     config = options.read_config()
     service_paths.record_settings_file(config)
     return config
-
-
-def _limit_malloc_arenas() -> None:
-    """glibc gives each thread an arena, which retains megabytes after one large buffer is freed."""
-    mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
-    if mallopt is not None and "MALLOC_ARENA_MAX" not in os.environ:
-        mallopt(M_ARENA_MAX, 2)
 
 
 def _show_migration_plan(options: Options, as_json: bool) -> None:

@@ -6,7 +6,6 @@ Registry files are verified by signature, and tarballs by the checksum in a sign
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import hashlib
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -18,6 +17,7 @@ import msgspec
 import structlog
 from cachetools import LRUCache
 
+from hexhub import allocator
 from hexhub.derived.single_flight import SingleFlight
 from hexhub.errors import BadUpstreamResponse, HubError, Unreachable
 from hexhub.formats import registry as wire
@@ -190,7 +190,7 @@ class VerifiedFiles:
 
         self._lists[path] = (fetched.checksum, await self.on_thread(check))
         if fetched.size > SMALL:
-            await self.on_thread(_release_free_memory)
+            await self.on_thread(allocator.release_free_memory)  # several megabytes of buffers
 
     async def _verify_tarball(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         name, _, rest = path.removeprefix("tarballs/").partition("-")
@@ -356,12 +356,6 @@ class VerifiedFiles:
     def close(self) -> None:
         """Shut down the executor after its pending work finishes."""
         self._executor.shutdown(wait=True)
-
-
-def _release_free_memory() -> None:
-    """Return the buffers of a verified list to the system. glibc would retain several megabytes."""
-    if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):
-        trim(0)
 
 
 def checksum_of(package: wire.RegistryPackage | None, version: str) -> bytes | None:

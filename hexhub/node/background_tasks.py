@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
 from functools import partial
 
-from hexhub import __version__
+from hexhub import __version__, allocator
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
@@ -31,6 +32,8 @@ from hexhub.tasks.projects_checks import ProjectChecks
 from hexhub.tasks.removed_objects import Eraser
 from hexhub.tasks.webhooks_sender import WebhookSender
 
+RELEASE_EVERY_S = 60.0
+
 
 def configured(hub: Hub, config: Config) -> Iterator[Task]:
     """Every task that this node's configuration requires."""
@@ -49,6 +52,9 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         cluster_id=lambda: hub.node.status().cluster,
     ).task()
     yield cache_cleanup.task(store, hub.files.small_blobs, hub.files.git)
+    yield Task(
+        "memory_release", partial(asyncio.to_thread, allocator.release_free_memory), RELEASE_EVERY_S
+    )
     yield expired_rows.task(store, now)
     yield pending_revocations.task(hub.node, now)
     yield expiring_keys.task(store, now)
