@@ -76,13 +76,16 @@ def check_extras(config: Config) -> None:
 
 
 def check_files_and_variables(node: LocalNode) -> Iterator[Finding]:
-    """Report files that the service cannot use, and settings that have no effect."""
+    """Report files that the service cannot use, and settings that are probably mistakes."""
     for problem, fix in node_files.find_inaccessible(node):
         yield Finding("permissions", "bad", problem, fix)
     names = {*os.environ, *(node.launch.variables if node.launch else ())}
     for name, meant in find_misspelled(sorted(names)).items():
         yield Finding("settings", "note", f"{name} is not a setting", f"did you mean {meant}?")
     config = node.own_config
+    if config.docs_host and config.docs_host.lower() == urlsplit(config.url).netloc.lower():
+        problem = "DOCS_HOST is the hub's own host, which then serves only documentation"
+        yield Finding("settings", "note", problem, "unset it, or use another host name")
     unread = node.data_dir / SETTINGS_FILE
     if os.path.exists(unread) and unread.resolve() not in map(Path.resolve, config.files):
         fix = f"set HEXHUB_CONFIG={unread}, or remove the file"

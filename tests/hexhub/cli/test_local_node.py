@@ -253,6 +253,19 @@ def test_health_waits_for_the_port_that_a_starting_node_registers(machine, monke
     assert ports == [4000, 4200]
 
 
+@pytest.mark.parametrize(
+    ("host", "warns"), [("Hub.example.com", True), ("docs.example.com", False)]
+)
+def test_docs_host_that_is_the_hubs_own_is_a_warning(tmp_path, host, warns):
+    environ = {
+        "DATA_DIR": str(tmp_path),
+        "HEXHUB_URL": "https://hub.example.com",
+        "DOCS_HOST": host,
+    }
+    output = run("config", "check", environ=environ)
+    assert (output.code, "DOCS_HOST is the hub's own host" in output.err) == (0, warns)
+
+
 def test_misspelled_variable_of_the_service_is_a_warning(machine):
     machine.write("hexhub.env", "ANONYMOUS_READS=false\n")
     output = machine.run("config", "check")
