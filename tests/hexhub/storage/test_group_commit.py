@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from hexhub.errors import NotFound, StorageFull, Unavailable
+from hexhub.errors import NotFound, StorageFull, StorageReadOnly
 from hexhub.storage import Spooled, group_commit, journal
 from hexhub.storage.file_system import FileSystem
 from hexhub.storage.local import LocalStorage
@@ -337,7 +337,7 @@ async def test_a_torn_end_says_nothing(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("call", ["open", "pwrite", "fsync", "write", "rename"])
 @pytest.mark.parametrize(
-    ("number", "raised"), [(errno.ENOSPC, StorageFull), (errno.EROFS, Unavailable)]
+    ("number", "raised"), [(errno.ENOSPC, StorageFull), (errno.EROFS, StorageReadOnly)]
 )
 async def test_a_failed_write_is_told_and_later_ones_succeed(
     tmp_path: Path,
