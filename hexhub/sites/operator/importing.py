@@ -10,6 +10,7 @@ from functools import partial
 
 from aiohttp.web import StreamResponse
 
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.core.actors import NOBODY, Actor
@@ -232,8 +233,10 @@ def _compare(call: Call, read: tarball.Tarball) -> None:
 async def list_releases(call: Call) -> StreamResponse:
     """List the existing releases of `package`, so that an import can skip them."""
     key = target_repository(call), call.query.get("package", "")
-    with call.hub.store.view() as view:
-        found = list(view.scan(Release, *key)) if view.get(Package, *key) else []
+    found = await table_scans.read_in_thread(
+        call.hub.store,
+        lambda view: list(view.scan(Release, *key)) if view.get(Package, *key) else [],
+    )
     return list_response(
         call,
         [
