@@ -7,7 +7,7 @@ from pathlib import Path
 from random import Random
 
 from bench import load
-from hexhub.domain.catalog import packages
+from hexhub.domain.catalog.registry import sorted_releases
 from hexhub.formats.version import Version
 from hexhub.schema import PUBLIC, Package, Release
 from tests.hexhub import hubs
@@ -26,7 +26,7 @@ async def _check(hub: TestHub) -> None:
     names = await load.fill(hub.hub, PACKAGES, RELEASES)
     with hub.hub.store.view() as view:
         rows = list(view.scan(Release, PUBLIC))
-        newest = packages.releases(view, next(view.scan(Package, PUBLIC)))[0]
+        newest = sorted_releases(view, PUBLIC, next(view.scan(Package, PUBLIC)).name)[-1]
     counts = Counter(row.package for row in rows)
     assert sorted(counts) == sorted(names)
     assert (len(counts), len(rows)) == (PACKAGES, RELEASES)

@@ -46,12 +46,6 @@ def with_changes(package: Package, now: datetime, **changes: Any) -> Package:
     return msgspec.structs.replace(package, updated_at=max(now, package.updated_at), **changes)
 
 
-def releases(view: View, package: Package) -> list[Release]:
-    """Every release of a package, newest first by SemVer."""
-    found = view.scan(Release, package.repository, package.name)
-    return sorted(found, key=lambda release: version.sort_key(release.version), reverse=True)
-
-
 def reachable(view: View, repository: str, names: Iterable[str]) -> list[str]:
     """Select the users and organizations that may receive email about a repository's packages.
 

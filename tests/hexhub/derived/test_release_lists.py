@@ -8,8 +8,8 @@ import pytest
 
 from cluster import Change
 from hexhub.derived import release_lists, table_scans
-from hexhub.domain.catalog import packages
-from hexhub.schema import PUBLIC, Package, Release, Requirement
+from hexhub.domain.catalog import packages, registry
+from hexhub.schema import PUBLIC, Release, Requirement
 from tests.hexhub.packages import package
 
 VERSIONS = [f"1.{minor}.0{pre}" for minor in (0, 2, 10) for pre in ("", "-rc.2", "-rc.10")]
@@ -44,7 +44,7 @@ async def test_a_list_follows_every_change(hub, template):
         )
         with store.view() as view:
             found = hub.hub.releases.get_in_slice(view, PUBLIC, "core")
-            expected = packages.releases(view, view.get(Package, PUBLIC, "core"))
+            expected = registry.sorted_releases(view, PUBLIC, "core")[::-1]
         assert found.all == expected
         assert found.with_docs.latest == packages.latest(each for each in expected if each.has_docs)
         assert set(found.build_tools) == {tool for each in expected for tool in each.build_tools}
