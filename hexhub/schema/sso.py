@@ -156,6 +156,8 @@ class ScimUser(Record, kw_only=True):
     external_id: str | None = None
     active: bool | None = None
     """The value that the directory sent. Only False deactivates the user."""
+    active_removed: bool = False
+    """Whether a PATCH removed `active` from a deactivated user, so that responses omit it."""
     attributes: dict[str, Any] = msgspec.field(default_factory=dict)
     version: int = 1
     created_at: datetime

@@ -142,7 +142,7 @@ def user(row: ScimUser) -> User:
             "id": row.id,
             "externalId": row.external_id,
             "userName": row.user_name,
-            "active": row.active,
+            "active": None if row.active_removed else row.active,
             "meta": _meta("User", row),
         }
     )

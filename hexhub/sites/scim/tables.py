@@ -175,7 +175,8 @@ class Tables(ScimStorage):
             user = self._do(self._read(scim.find_user, id))
             new = resources.user_row(resource, id, version, now, user.created_at)
             if new.active is None and not user.is_active:  # only an explicit value restores access
-                new = msgspec.structs.replace(new, active=False)
+                removed = self._asked.method == "PATCH"
+                new = msgspec.structs.replace(new, active=False, active_removed=removed)
             return self._put_user(new)
         assert isinstance(resource, Group)
         before, wanted = self._do(self._read(scim.find_group, id)), self._known(resource)

@@ -6,6 +6,9 @@ import asyncio
 
 from tests.hexhub.sites.scim.directory import TOKEN, directing
 
+SEED = 1
+"""With this seed, the check of attribute removal starts from a deactivated user."""
+
 
 def check(url):
     """Every check that did not pass, in words."""
@@ -17,7 +20,7 @@ def check(url):
     with Client(base_url=url, headers={"Authorization": f"Bearer {TOKEN}"}) as http:
         client = SyncSCIMClient(http)
         client.discover()
-        found = check_server(client)
+        found = check_server(client, seed=SEED)
     assert len(found) > 50
     good = (Status.SUCCESS, Status.COMPLIANT, Status.ACCEPTABLE, Status.SKIPPED)
     return [

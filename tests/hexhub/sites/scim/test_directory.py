@@ -66,6 +66,18 @@ async def test_update_without_active_does_not_reactivate(directory):
     assert not await works(mara)
 
 
+async def test_removing_active_unassigns_it_but_does_not_reactivate(directory):
+    id = await directory.add("mara", "1")
+    mara = await directory.hub.key("mara", "api")
+    await directory.change(f"/Users/{id}", OFF)
+    await directory.change(f"/Users/{id}", {"op": "remove", "path": "active"})
+    await directory.change(f"/Users/{id}", {"op": "add", "path": "displayName", "value": "Mara"})
+    assert "active" not in (await directory.ask("GET", f"/Users/{id}")).value
+    assert not await works(mara)
+    await directory.change(f"/Users/{id}", {"op": "add", "path": "active", "value": True})
+    assert await works(mara)
+
+
 async def test_an_account_belongs_by_the_claim_and_never_by_name_or_address(directory):
     await directory.hub.user("mara", address="mara@acme.example")
     lena = await directory.hub.user("lena")
