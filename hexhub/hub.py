@@ -30,6 +30,7 @@ from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider
@@ -39,7 +40,7 @@ from hexhub.repositories.git_remotes import GitRemotes
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.lock_check import LockCheck
-from hexhub.repositories.merged import MergedRepository
+from hexhub.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.sandbox.inspection import TarballInspector
 from hexhub.sandbox.rendering import Renderer
@@ -193,10 +194,11 @@ class Registry:
     """Registry resources of organizations, without the releases that their rules block."""
     merged: MergedRepository | None = None
     """Hosted and upstream packages in one repository; None without a mirror."""
+    resigned: ResignedRepositories
     package_objects: Memo[Any]
     """Cache of encoded API package objects."""
-    settings_override: SettingsOverride | None = None
-    """Settings of the mirror that apply to all nodes; None without a mirror."""
+    settings_override: SettingsOverride
+    """The settings that all mirrors share."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -252,7 +254,8 @@ class Hub:
     releases: ReleaseLists
     members: MemberSummaries
     mirror: Mirror | None = None
-    """None without an upstream."""
+    """The public upstream's mirror; None if it is disabled."""
+    upstreams: NamedUpstreams
     jobs: Jobs
     backups: Schedule | None = None
     """None: BACKUP_DIR is not set."""
@@ -349,7 +352,7 @@ class Hub:
     @property
     def lock_check(self) -> LockCheck:
         """A new lock file checker, with an empty cache."""
-        return LockCheck(self.store, self.registry.filtered.rules, self.mirror)
+        return LockCheck(self.store, self.registry.filtered.rules, self.upstreams)
 
     @property
     def api_url(self) -> str:

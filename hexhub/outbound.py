@@ -68,6 +68,8 @@ EMBEDDING = tuple(
     )
 )
 """IPv6 ranges that embed an IPv4 address."""
+METADATA_V6 = ipaddress.IPv6Network("fd00:ec2::/32")
+"""The instance metadata service of AWS, whose IPv6 address is not link-local."""
 
 
 class FilteringResolver(AbstractResolver):
@@ -100,6 +102,20 @@ def is_public(address: str) -> bool:
     if isinstance(found, ipaddress.IPv6Address) and any(found in each for each in EMBEDDING):
         return False
     return found.is_global and not found.is_multicast
+
+
+def is_not_link_local(address: str) -> bool:
+    """Whether an IP address is one that an administrator may configure: no metadata service."""
+    try:
+        found = ipaddress.ip_address(address.partition("%")[0])
+    except ValueError:
+        return False
+    if isinstance(found, ipaddress.IPv6Address):
+        if found in METADATA_V6:
+            return False
+        if found != ipaddress.IPv6Address("::1") and any(found in each for each in EMBEDDING):
+            found = found.sixtofour or ipaddress.IPv4Address(found.packed[-4:])
+    return not (found.is_link_local or found.is_multicast or found.is_unspecified)
 
 
 def is_ip_literal(host: str) -> bool:

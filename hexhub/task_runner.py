@@ -94,6 +94,17 @@ class TaskRunner:
                 each.cancel()
             await asyncio.gather(*started, return_exceptions=True)
 
+    @asynccontextmanager
+    async def temporarily(self, tasks: Iterable[Task]) -> AsyncIterator[None]:
+        """Like `running`, for tasks whose subject can be removed. Their statuses end with them."""
+        tasks = list(tasks)
+        try:
+            async with self.running(tasks):
+                yield
+        finally:
+            for task in tasks:
+                self.statuses.pop(task.name, None)
+
     async def run(self, task: Task) -> None:
         """Run one task on its schedule until canceled."""
         status = self._status(task)

@@ -22,18 +22,22 @@ from hexhub.cli.mirror import (
     FETCH_TIMEOUT_S,
     file_result,
     format_size,
+    label_results,
     mirror,
     progress,
     report_results,
+    select_upstream,
+    upstream_query,
 )
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.tar_files import READ_ERRORS, open_tar
 from hexhub.cli.transfers import Upload, replacing
+from hexhub.schema import PUBLIC
 
-FORMAT = 1
-"""The format version of new exports. All earlier versions can be imported."""
+FORMAT = 2
+"""The newest export format. An export that has only the public upstream uses format 1, which every
+release imports. Earlier releases refuse format 2 instead of ignoring its other parts."""
 MANIFEST = "hexhub-mirror.json"
-FILES = "files/"
 FILE_SIZE_MAX = 512 * 1024 * 1024  # an OTP build is about 100 MB
 MANIFEST_SIZE_MAX = 64 * 1024 * 1024
 IN_MEMORY_MAX = 1024 * 1024
@@ -44,16 +48,69 @@ FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
 
 @mirror.command("export")
 @click.argument("file", type=click.Path(dir_okay=False))
+@click.option(
+    "--upstream",
+    "upstreams",
+    multiple=True,
+    metavar="NAME",
+    help="Also export this vendor repository or hex.pm organization. Repeatable.",
+)
 @as_json
 @click.pass_obj
-def mirror_export(options: Options, file: str, as_json: bool) -> None:
+def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_json: bool) -> None:
     """Export the cache and its upstream signatures for an air-gapped hub.
 
     Cached files are revalidated first. The output lists those that could not be.
     """
-    refreshed = _refresh(options, _cached_files(options))
+    named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
+    sections = {PUBLIC: {"files": []} if named and _is_disabled(options) else _section(options)}
+    sections |= {name: _section(options, name) for name in named}
+    manifest: dict[str, Any] = {"format": 1, **sections[PUBLIC]}
+    if named:
+        manifest |= {"format": FORMAT, "upstreams": {name: sections[name] for name in named}}
+    files = [(name, row) for name, section in sections.items() for row in section["files"]]
+    target = Path(file)
+    try:
+        with (
+            replacing(target, mode=0o600 if named else 0o666) as partial,
+            tarfile.open(fileobj=partial, mode="w", format=tarfile.PAX_FORMAT) as bundle,
+        ):
+            _write(bundle, MANIFEST, [json.dumps(manifest).encode()], target.parent)
+            for name, row in progress(files, len(files), "Exporting"):
+                query = upstream_query(name) | {"path": row["path"]}
+                with options.open("GET", "/mirror/bytes", query=query) as response:
+                    _write(bundle, _folder(name) + row["path"], response.chunks, target.parent)
+    except OSError as error:
+        raise Failed(f"{file}: {error.strerror or error}") from None
+    stale = [
+        row for name, each in sections.items() for row in label_results(name, each.get("stale", []))
+    ]
+    size = sum(row["size"] for _, row in files)
+    text = f"Exported {len(files)} files ({format_size(size)}) to {file}"
+    if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
+        text = f"{_describe_stale(failed)}\n{text}"
+    if unknown := len(stale) - len(failed):
+        click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
+    listed = [row | {"reason": row["why"]} for row in stale]
+    show({"files": len(files), "bytes": size, "stale": listed}, as_json, text)
+
+
+def _is_disabled(options: Options) -> bool:
+    """Whether the public mirror is disabled. Other upstreams work without it."""
+    with options.open("GET", "/mirror/kept", query={"per_page": "1"}, check=False) as response:
+        return response.status == 422
+
+
+def _folder(upstream: str) -> str:
+    return "files/" if upstream == PUBLIC else f"upstreams/{upstream}/"
+
+
+def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[str, Any]]]:
+    """Revalidate an upstream's files, and return its part of the manifest."""
+    query = upstream_query(upstream)
+    refreshed = _refresh(options, query, _cached_files(options, query))
     obsolete = {path for path, result in refreshed.items() if result["status"] == "obsolete"}
-    rows = [row for row in _cached_files(options) if not _is_obsolete(row, obsolete)]
+    rows = [row for row in _cached_files(options, query) if not _is_obsolete(row, obsolete)]
     stale = [
         {"path": row["path"], "checked_at": row["checked_at"], "why": result["why"]}
         for row in rows
@@ -62,31 +119,11 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
         and result["why"]
     ]
     _backdate_lists(rows, refreshed)
-    manifest = {"format": FORMAT, "files": rows, "stale": stale, "removed": _removals(options)}
-    target = Path(file)
-    try:
-        with (
-            replacing(target, mode=0o666) as partial,
-            tarfile.open(fileobj=partial, mode="w", format=tarfile.PAX_FORMAT) as bundle,
-        ):
-            _write(bundle, MANIFEST, [json.dumps(manifest).encode()], target.parent)
-            for row in progress(rows, len(rows), "Exporting"):
-                with options.open("GET", "/mirror/bytes", query={"path": row["path"]}) as response:
-                    _write(bundle, FILES + row["path"], response.chunks, target.parent)
-    except OSError as error:
-        raise Failed(f"{file}: {error.strerror or error}") from None
-    size = sum(row["size"] for row in rows)
-    text = f"Exported {len(rows)} files ({format_size(size)}) to {file}"
-    if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
-        text = f"{_describe_stale(failed)}\n{text}"
-    if unknown := len(stale) - len(failed):
-        click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
-    listed = [row | {"reason": row["why"]} for row in stale]
-    show({"files": len(rows), "bytes": size, "stale": listed}, as_json, text)
+    return {"files": rows, "stale": stale, "removed": _removals(options, query)}
 
 
-def _cached_files(options: Options) -> list[dict[str, Any]]:
-    rows = options.request("GET", "/mirror/kept")
+def _cached_files(options: Options, query: Mapping[str, str]) -> list[dict[str, Any]]:
+    rows = options.request("GET", "/mirror/kept", query=query)
     return sorted((row for row in rows if _kind(row) in ORDER), key=_export_order)
 
 
@@ -98,13 +135,17 @@ def _is_obsolete(row: Mapping[str, Any], obsolete: set[str]) -> bool:
     return path in obsolete
 
 
-def _refresh(options: Options, rows: list[dict[str, Any]]) -> dict[str, dict[str, str]]:
+def _refresh(
+    options: Options, query: Mapping[str, str], rows: list[dict[str, Any]]
+) -> dict[str, dict[str, str]]:
     """Revalidate the files that can change, and return the results by path."""
 
     def refresh(row: dict[str, Any]) -> Any:
         body = {"path": row["path"]}
         try:
-            return options.request("POST", "/mirror/refresh", body=body, timeout_s=FETCH_TIMEOUT_S)
+            return options.request(
+                "POST", "/mirror/refresh", query=query, body=body, timeout_s=FETCH_TIMEOUT_S
+            )
         except Failed as error:
             if not is_unknown_route(error):
                 raise
@@ -134,9 +175,9 @@ def _backdate_lists(rows: list[dict[str, Any]], refreshed: Mapping[str, Mapping[
             row["checked_at"] = min([row["checked_at"], *times], key=datetime.fromisoformat)
 
 
-def _removals(options: Options) -> Any:
+def _removals(options: Options, query: Mapping[str, str]) -> Any:
     try:
-        return options.request("GET", "/mirror/removed")
+        return options.request("GET", "/mirror/removed", query=query)
     except Failed as error:
         if not is_unknown_route(error):
             raise
@@ -183,32 +224,50 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
     Each file is verified like a download from the upstream. A cached file that was validated more
     recently is retained, and upstream removals are applied.
     """
+    results = []
     try:
         with open_tar(file) as bundle:
             # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
             entries = {entry.name.removeprefix("./"): entry for entry in bundle}
-            manifest = _read_manifest(
+            sections = _read_manifest(
                 _open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX)
             )
-            # Retained tarballs are not imported: no signed file has their checksums.
-            rows = [row for row in manifest.files if not row.get("removed_at")]
-            results, superseded = [], set[str]()
-            for row in progress(rows, len(rows), "Importing"):
-                data = _open_member(bundle, entries.get(FILES + row["path"]), FILE_SIZE_MAX)
-                subject = _checksum_subject(row["path"])
-                results.append(_import_file(options, row, data, subject in superseded))
-                if results[-1]["status"] in ("superseded", "removed"):
-                    superseded |= _subjects_listed_in(row["path"])
+
+            def read(name: str) -> Upload | None:
+                return _open_member(bundle, entries.get(name), FILE_SIZE_MAX)
+
+            for name, section in sections.items():
+                results += label_results(name, _import_section(options, name, section, read))
     except READ_ERRORS as error:
         raise Failed(f"{file}: not a mirror export: {error}", 2) from None
-    results += [_import_removal(options, *each) for each in manifest.removals]
-    if manifest.stale:
+    if stale := sum(section.stale for section in sections.values()):
         click.echo(
-            f"hexhub: {manifest.stale} files were stale when they were exported, and may lack "
+            f"hexhub: {stale} files were stale when they were exported, and may lack "
             "recent advisories, retirements and removals",
             err=True,
         )
     report_results(results, as_json)
+
+
+def _import_section(
+    options: Options, upstream: str, section: Section, read: Callable[[str], Upload | None]
+) -> list[dict[str, Any]]:
+    try:
+        query = select_upstream(options, upstream)
+    except Failed as error:
+        if error.aborts_batch:
+            raise
+        # The export cannot supply the public key, or it would verify itself.
+        return [file_result("*", "failed", f"{error}: add it first with `hexhub upstream add`")]
+    # Retained tarballs are not imported: no signed file has their checksums.
+    rows = [row for row in section.files if not row.get("removed_at")]
+    results, superseded = [], set[str]()
+    for row in progress(rows, len(rows), "Importing"):
+        data, subject = read(_folder(upstream) + row["path"]), _checksum_subject(row["path"])
+        results.append(_import_file(options, query, row, data, subject in superseded))
+        if results[-1]["status"] in ("superseded", "removed"):
+            superseded |= _subjects_listed_in(row["path"])
+    return results + [_import_removal(options, query, *each) for each in section.removals]
 
 
 def _checksum_subject(path: str) -> str:
@@ -228,40 +287,39 @@ def _subjects_listed_in(path: str) -> set[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Manifest:
-    """An export's files in import order, its removals (name, version, time) and stale count."""
+class Section:
+    """An upstream's files in import order, its removals (name, version, time) and stale count."""
 
     files: list[dict[str, Any]]
     removals: list[tuple[str, str, str]]
     stale: int
 
 
-def _read_manifest(data: Upload | None) -> Manifest:
+def _read_manifest(data: Upload | None) -> dict[str, Section]:
     try:
         manifest = json.loads(b"".join(data or ()))
-        rows = manifest["files"]
-        number = manifest["format"]
-        known = all(isinstance(row["path"], str) and row["fetched_at"] for row in rows)
-        # Before 0.4.0, only retained tarballs recorded a removal.
-        removals = {
-            tuple(
-                row["path"].removeprefix("tarballs/").removesuffix(".tar").partition("-")[::2]
-            ): at
-            for row in (rows if known else ())
-            if (at := row.get("removed_at"))
-        }
-        removals |= {
-            (row["name"], row["version"]): row["at"] for row in manifest.get("removed", ())
-        }
-        stale = len(manifest.get("stale", ()))
-    except (ValueError, TypeError, KeyError, RecursionError):
+        if (number := manifest["format"]) not in range(1, FORMAT + 1):
+            problem = f"unsupported export format {number} (supported: {FORMAT}); upgrade HexHub"
+            raise Failed(problem, 2)
+        sections = {**manifest.get("upstreams", {}), PUBLIC: manifest}
+        return {name: _read_section(each) for name, each in sections.items()}
+    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
         raise Failed("not a mirror export: the manifest is missing or invalid", 2) from None
-    if number not in range(1, FORMAT + 1):
-        raise Failed(f"unsupported export format {number} (supported: {FORMAT}); upgrade HexHub", 2)
-    if not known:
+
+
+def _read_section(section: Any) -> Section:
+    rows = section["files"]
+    if not all(isinstance(row["path"], str) and row["fetched_at"] for row in rows):
         raise Failed("not a mirror export: a manifest entry is incomplete", 2)
+    # Before 0.4.0, only retained tarballs recorded a removal.
+    removals = {
+        tuple(row["path"].removeprefix("tarballs/").removesuffix(".tar").partition("-")[::2]): at
+        for row in rows
+        if (at := row.get("removed_at"))
+    }
+    removals |= {(row["name"], row["version"]): row["at"] for row in section.get("removed", ())}
     removed = [(name, version, at) for (name, version), at in removals.items()]
-    return Manifest(sorted(rows, key=_export_order), removed, stale)
+    return Section(sorted(rows, key=_export_order), removed, len(section.get("stale", ())))
 
 
 def _open_member(
@@ -275,12 +333,16 @@ def _open_member(
 
 
 def _import_file(
-    options: Options, row: dict[str, Any], data: Upload | None, superseded: bool
+    options: Options,
+    upstream: Mapping[str, str],
+    row: dict[str, Any],
+    data: Upload | None,
+    superseded: bool,
 ) -> dict[str, Any]:
     path = row["path"]
     if data is None:
         return file_result(path, "failed", "missing from the export")
-    query = {"path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
+    query = {**upstream, "path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
     if isinstance(row.get("etag"), str):
         query["etag"] = row["etag"]
     if superseded:
@@ -312,12 +374,14 @@ def _is_damaged(row: Mapping[str, Any], data: Upload) -> bool:
     return row.get("sha256") not in (None, digest.hexdigest())
 
 
-def _import_removal(options: Options, name: str, version: str, at: str) -> dict[str, Any]:
+def _import_removal(
+    options: Options, query: Mapping[str, str], name: str, version: str, at: str
+) -> dict[str, Any]:
     body = {"name": name, "version": version, "at": at}
 
     def record() -> Any:
         try:
-            return options.request("POST", "/mirror/removed", body=body)
+            return options.request("POST", "/mirror/removed", query=query, body=body)
         except Failed as error:
             if not is_unknown_route(error):
                 raise

@@ -18,6 +18,7 @@ from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.cli.tables import check_tables
+from hexhub.cli.upstream import check_upstreams
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
 NOT_FOUND = 3
@@ -66,6 +67,7 @@ def _check_hub(options: Options) -> Iterator[Finding]:
         ("tables", check_tables),
         ("backups", check_backups),
         ("tasks", checks_cluster.check_background_tasks),
+        ("upstreams", check_upstreams),
     ):
         try:
             yield from check(options)

@@ -60,7 +60,11 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "mcp": ("--hub https://hub.example.com",),
     "mirror add": ("--lock mix.lock --with-docs", "rebar3_hex 'plug@~> 1.16'"),
     "mirror evict": ("plug", "--quota 10000000000 --dry-run"),
-    "mirror export": ("mirror.tar",),
+    "mirror export": ("mirror.tar", "mirror.tar --upstream oban"),
+    "upstream add": (
+        "oban https://repo.oban.pro --org acme --fingerprint SHA256:… --key-file license.txt",
+    ),
+    "upstream set": ("oban --key-file license.txt",),
     "network block": ("203.0.113.0/24 --reason 'Abusive crawler'",),
     "network unlimit": ("10.0.0.0/8 --reason 'CI runners'",),
     "notice set": ("'Maintenance starts at 18:00 UTC'",),

@@ -8,16 +8,17 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import click
 
-from hexhub.cli import node_files
+from hexhub.cli import node_files, upstream as named_upstreams
 from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
-from hexhub.cli.rules import read_lock
+from hexhub.cli.rules import identify_releases, read_lock
 from hexhub.config import Config
 from hexhub.errors import Malformed
 from hexhub.formats.lockfile import LockedRelease
@@ -32,6 +33,21 @@ CIRCUIT_STATES = {
     "closed": "in use (circuit closed)",
     "open": "requests paused after failures (circuit open)",
 }
+
+
+upstream_option = click.option(
+    "--upstream",
+    metavar="NAME",
+    help="A vendor repository or hex.pm organization.",
+    show_default="the public upstream",
+)
+
+
+def select_upstream(options: Options, name: str | None) -> dict[str, str]:
+    """Return the query that selects an upstream. Raises Failed if the hub does not have it."""
+    if name in (None, PUBLIC):
+        return {}
+    return {"upstream": named_upstreams.find(options, str(name))["name"]}
 
 
 @click.group("mirror", cls=CommandGroup)
@@ -49,6 +65,7 @@ def mirror() -> None:
     help="A mix.lock, rebar.lock or manifest.toml. Repeatable.",
 )
 @click.option("--with-docs", is_flag=True, help="Fetch documentation too.")
+@click.option("--upstream", metavar="NAME", help="Fetch only from this vendor repository.")
 @as_json
 @click.pass_obj
 def mirror_add(
@@ -56,69 +73,98 @@ def mirror_add(
     packages: tuple[str, ...],
     locks: tuple[str, ...],
     with_docs: bool,
+    upstream: str | None,
     as_json: bool,
 ) -> None:
     """Prefetch packages with their dependencies, or the releases in lock files."""
     if not packages and not locks:
         raise Failed("specify a package name or --lock", 2)
-    wanted, results = _locked_releases(locks)
-    results += options.request("POST", "/mirror/lists", timeout_s=FETCH_TIMEOUT_S)
-    known = {(each.name, each.version) for each in wanted}
+    selected = select_upstream(options, upstream).get("upstream", PUBLIC)
+    named = [row["name"] for row in named_upstreams.list_all(options)] if locks else []
+    wanted, results = _locked_releases(options, locks, named, upstream and selected)
+    for name in dict.fromkeys((selected, *(each.repository for each in wanted))):
+        query = upstream_query(name)
+        lists = options.request("POST", "/mirror/lists", query=query, timeout_s=FETCH_TIMEOUT_S)
+        results += label_results(name, lists)
     for package in packages:
-        name, _, requirement = package.partition("@")
-        body = {"name": name, "requirement": requirement or None}
         try:
-            resolved = options.request(
-                "POST", "/mirror/resolve", body=body, timeout_s=FETCH_TIMEOUT_S
-            )
+            wanted += _resolve(options, selected, package)
         except Failed as error:
             if error.aborts_batch:
                 raise
             why = f"use --lock, or {UPGRADE_ADVICE}" if is_unknown_route(error) else str(error)
             results.append(file_result(package, "failed", why))
-            continue
-        new = {(each["name"], each["version"]) for each in resolved} - known
-        wanted += [LockedRelease(*each) for each in sorted(new)]
-        known |= new
-
-    def fetch(each: LockedRelease) -> list[dict[str, Any]]:
-        body = {
-            "name": each.name,
-            "version": each.version,
-            "checksum": each.checksum,
-            "docs": with_docs,
-        }
-        try:
-            found: list[dict[str, Any]] = options.request(
-                "POST", "/mirror/fetch", body=body, timeout_s=FETCH_TIMEOUT_S
-            )
-        except Failed as error:
-            if error.aborts_batch:
-                raise
-            return [file_result(f"tarballs/{each.name}-{each.version}.tar", "failed", str(error))]
-        return found
-
+    distinct: dict[tuple[str, str, str], LockedRelease] = {}
+    for each in wanted:
+        distinct.setdefault((each.repository, each.name, each.version), each)
     with ThreadPoolExecutor(CONCURRENCY) as pool:
-        for found in progress(pool.map(fetch, wanted), len(wanted), "Fetching"):
+        fetched = pool.map(lambda each: _fetch(options, each, with_docs), distinct.values())
+        for found in progress(fetched, len(distinct), "Fetching"):
             seen = {row["path"] for row in results}  # releases share registry entries
             results += [row for row in found if row["path"] not in seen]
     report_results(results, as_json)
 
 
-def _locked_releases(locks: Iterable[str]) -> tuple[list[LockedRelease], list[dict[str, Any]]]:
-    """Return the distinct releases to fetch, and the entries that the mirror cannot serve."""
-    wanted: dict[tuple[str, str], LockedRelease] = {}
-    skipped = []
+def upstream_query(upstream: str) -> dict[str, str]:
+    """Return the query that selects an upstream that is known to exist."""
+    return {} if upstream == PUBLIC else {"upstream": upstream}
+
+
+def label_results(upstream: str, results: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Prefix the paths of a named upstream, as its URL on the hub does."""
+    prefix = "" if upstream == PUBLIC else f"upstreams/{upstream}/"
+    return [row | {"path": prefix + row["path"]} for row in results]
+
+
+def _resolve(options: Options, upstream: str, package: str) -> list[LockedRelease]:
+    name, _, requirement = package.partition("@")
+    body = {"name": name, "requirement": requirement or None}
+    resolved = options.request(
+        "POST",
+        "/mirror/resolve",
+        query=upstream_query(upstream),
+        body=body,
+        timeout_s=FETCH_TIMEOUT_S,
+    )
+    versions = sorted((each["name"], each["version"]) for each in resolved)
+    return [LockedRelease(*each, upstream) for each in versions]
+
+
+def _fetch(options: Options, each: LockedRelease, docs: bool) -> list[dict[str, Any]]:
+    body = {"name": each.name, "version": each.version, "checksum": each.checksum, "docs": docs}
+    query = upstream_query(each.repository)
+    try:
+        found = options.request(
+            "POST", "/mirror/fetch", query=query, body=body, timeout_s=FETCH_TIMEOUT_S
+        )
+    except Failed as error:
+        if error.aborts_batch:
+            raise
+        found = [file_result(f"tarballs/{each.name}-{each.version}.tar", "failed", str(error))]
+    return label_results(each.repository, found)
+
+
+def _locked_releases(
+    options: Options, locks: Iterable[str], named: list[str], only: str | None
+) -> tuple[list[LockedRelease], list[dict[str, Any]]]:
+    """Return the releases to fetch, and the entries that the mirrors cannot serve."""
+    wanted, skipped = [], []
     for path in locks:
         lock = read_lock(path)
+        inferred = {}
+        if named and lock.kind == "rebar.lock":  # it names no repositories
+            identified = identify_releases(options, path)
+            inferred = {each.name: each.repository for each in identified}
         for each in lock.releases:
-            if each.repository == "hexpm":
-                wanted[each.name, each.version] = each
+            name = inferred.get(each.name, each.organization)
+            repository = name if name in named else each.repository
+            if repository in ([only] if only else [PUBLIC, *named]):
+                wanted.append(replace(each, repository=repository))
             else:
-                why = f"it belongs to the repository {each.repository}"
+                why = f"it belongs to the repository {repository}"
                 skipped.append(file_result(f"{each.name} {each.version}", "skipped", why))
         skipped += [file_result(each, "skipped", "it is not a Hex package") for each in lock.other]
-    return list(wanted.values()), skipped
+    return wanted, skipped
 
 
 def file_result(path: str, status: str, why: str = "") -> dict[str, Any]:
@@ -215,11 +261,12 @@ async def _upstream_key(config: Config, fingerprint: str | None) -> tuple[str, b
 
 
 @mirror.command("list")
+@upstream_option
 @as_json
 @click.pass_obj
-def mirror_list(options: Options, as_json: bool) -> None:
+def mirror_list(options: Options, upstream: str | None, as_json: bool) -> None:
     """List the packages that have cached files."""
-    value = options.request("GET", "/mirror/kept")
+    value = options.request("GET", "/mirror/kept", query=select_upstream(options, upstream))
     packages: dict[str, list[dict[str, Any]]] = {}
     for row in value:
         kind, _, rest = row["path"].partition("/")
@@ -241,11 +288,13 @@ def mirror_list(options: Options, as_json: bool) -> None:
 
 @mirror.command("show")
 @click.argument("package")
+@upstream_option
 @as_json
 @click.pass_obj
-def mirror_show(options: Options, package: str, as_json: bool) -> None:
+def mirror_show(options: Options, package: str, upstream: str | None, as_json: bool) -> None:
     """List the cached files of a package."""
-    value = options.request("GET", "/mirror/kept", query={"package": package})
+    query = select_upstream(options, upstream) | {"package": package}
+    value = options.request("GET", "/mirror/kept", query=query)
     if not value:
         raise Failed(f"{package} has no cached files", 3)
     rows = [
@@ -263,27 +312,28 @@ def mirror_show(options: Options, package: str, as_json: bool) -> None:
 
 
 @mirror.command("stats")
+@upstream_option
 @as_json
 @click.pass_obj
-def mirror_stats(options: Options, as_json: bool) -> None:
+def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
     """Show the cache size, request counts and upstream status."""
-    value = options.request("GET", "/mirror/stats")
-    upstream = value["upstream"]
+    value = options.request("GET", "/mirror/stats", query=select_upstream(options, upstream))
+    status = value["upstream"]
     rows = [
         (kind, str(sums["files"]), format_size(sums["bytes"]))
         for kind, sums in value["kept"].items()
     ]
-    state = CIRCUIT_STATES.get(upstream["circuit"], f"circuit {upstream['circuit']}")
-    if upstream["offline"]:
+    state = CIRCUIT_STATES.get(status["circuit"], f"circuit {status['circuit']}")
+    if status["offline"]:
         state = "offline mode"
-    if upstream.get("key_unknown"):
+    if status.get("key_unknown"):
         state = "public key not configured (hexhub mirror key)"
     lines = [
         format_table(rows, ("KIND", "FILES", "SIZE")),
         "",
-        f"upstream  {upstream['url']}, {state}"
-        + (f", last error: {upstream['last_error']}" if upstream["last_error"] else ""),
-        f"requests  {_sums(upstream['requests'])}",
+        f"upstream  {status['url']}, {state}"
+        + (f", last error: {status['last_error']}" if status["last_error"] else ""),
+        f"requests  {_sums(status['requests'])}",
         f"responses {_sums(value['answers'])}",
         f"refused   {_sums(value['refused'])}",
         f"removed   {value.get('removed_upstream', 0)} cached releases no longer exist upstream",
@@ -308,17 +358,20 @@ def format_size(size: float) -> str:
 
 
 @mirror.command("verify")
+@upstream_option
 @as_json
 @click.pass_obj
-def mirror_verify(options: Options, as_json: bool) -> None:
+def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None:
     """Verify the checksum of every cached file.
 
     Exit code 1: some files are damaged.
     """
-    rows = options.request("GET", "/mirror/kept")
+    query = select_upstream(options, upstream)
+    rows = options.request("GET", "/mirror/kept", query=query)
 
     def check(row: dict[str, Any]) -> Any:
-        return options.request("POST", "/mirror/verify", body={"path": row["path"]}, timeout_s=120)
+        body = {"path": row["path"]}
+        return options.request("POST", "/mirror/verify", query=query, body=body, timeout_s=120)
 
     results = list(progress(map(check, rows), len(rows), "Verifying"))
     bad = [row for row in results if row["status"] != "good"]
@@ -341,6 +394,7 @@ def mirror_verify(options: Options, as_json: bool) -> None:
     help="Evict the least recently used files until the cache fits this size.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show what would be evicted.")
+@upstream_option
 @as_json
 @click.pass_obj
 def mirror_evict(
@@ -349,6 +403,7 @@ def mirror_evict(
     path: str | None,
     quota: int | None,
     dry_run: bool,
+    upstream: str | None,
     as_json: bool,
 ) -> None:
     """Evict a package, one file or the least recently used files.
@@ -358,7 +413,8 @@ def mirror_evict(
     if sum(each is not None for each in (package, path, quota)) != 1:
         raise Failed("specify exactly one of PACKAGE, --path and --quota", 2)
     body = {"package": package, "path": path, "quota": quota, "dry_run": dry_run}
-    value = options.request("POST", "/mirror/evict", body=body)
+    query = select_upstream(options, upstream)
+    value = options.request("POST", "/mirror/evict", query=query, body=body)
     rows = [(row["path"], format_size(row["size"]), row["used_at"][:16]) for row in value]
     size = format_size(sum(row["size"] for row in value))
     verb = "would be evicted" if dry_run else "evicted"

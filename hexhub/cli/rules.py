@@ -272,7 +272,7 @@ def rules_test(
     extra += [{"kind": "licence", "value": f"deny {each}"} for each in licences]
     extra = [each | {"repository": repository} for each in extra]
     value, other = [], []
-    for each in _identify_releases(options, lock):
+    for each in identify_releases(options, lock):
         body = {"repository": each.organization, "name": each.name}
         try:
             value.append(
@@ -292,7 +292,7 @@ def rules_test(
         raise Failed(f"{refused} of {len(value)} releases would be refused", 5)
 
 
-def _identify_releases(options: Options, path: str) -> Sequence[lockfile.LockedRelease]:
+def identify_releases(options: Options, path: str) -> Sequence[lockfile.LockedRelease]:
     """Only the hub knows the repository of a rebar.lock entry, or the release of a Git commit."""
     data, lock = _load_lock(path)
     if not lock.releases and not lock.external:

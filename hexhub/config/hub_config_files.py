@@ -80,7 +80,14 @@ def _read(path: Path) -> tuple[HubFile, str]:
         for name, organization in (file.organizations or {}).items()
     }
     hooks = _with_secrets(file.hooks, path)
-    return msgspec.structs.replace(file, organizations=organizations or None, hooks=hooks), text
+    upstreams = {
+        name: msgspec.structs.replace(each, key=each.key and _resolve_secret(each.key, path))
+        for name, each in (file.upstreams or {}).items()
+    }
+    resolved = msgspec.structs.replace(
+        file, organizations=organizations or None, hooks=hooks, upstreams=upstreams or None
+    )
+    return resolved, text
 
 
 def _with_secrets(hooks: dict[str, Hook] | None, beside: Path) -> dict[str, Hook] | None:

@@ -110,6 +110,8 @@ ROUTES = {
     "POST /mirror/removed": Behavior(Scope.NODE_STATE, idempotent=True),
     "POST /mirror/resolve": Behavior(idempotent=True),
     "POST /mirror/lists": Behavior(idempotent=True),
+    "GET /upstreams/{name}/test": Behavior(Scope.NODE_STATE),
+    "DELETE /upstreams/{name}": Behavior(job="upstream remove"),
 }
 
 

@@ -151,6 +151,16 @@ class Issuer(Part, kw_only=True):
     kind: IssuerKind
 
 
+class Upstream(Part, kw_only=True):
+    """A vendor repository or hex.pm organization that `org` can fetch from. `public_key` is PEM."""
+
+    url: str
+    org: str
+    public_key: str
+    key: Secret | None = None
+    packages: list[str] | None = None
+
+
 class Notice(Part, kw_only=True):
     """A message that Hex clients display. `level` is warn (default) or fatal."""
 
@@ -174,6 +184,7 @@ class HubFile(Part, kw_only=True):
     quota: Quota | None = None
     packages: dict[str, Package] | None = None
     hooks: dict[str, Hook] | None = None
+    upstreams: dict[str, Upstream] | None = None
     reserved_names: list[str] | None = None
     notice: Notice | None = None
 

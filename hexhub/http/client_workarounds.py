@@ -34,6 +34,11 @@ def handles_auth_errors(agent: str) -> bool:
     return found is not None and (int(found[1]), int(found[2])) >= (2, 6)
 
 
+def is_hex(agent: str) -> bool:
+    """Whether this is the Hex client of mix."""
+    return _HEX_VERSION.search(agent) is not None
+
+
 def crashes_on_message(agent: str) -> bool:
     """Whether `x-hex-message` crashes this client: Hex 2.1.0 and later, before 2.5.0."""
     return _MESSAGE_CRASHES.search(agent) is not None

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from prometheus_client import Metric
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.named_upstreams import OpenUpstream
 
 STATES = ("closed", "half-open", "open")
 
@@ -18,9 +19,11 @@ class MirrorCollector(Collector):
 
     def __init__(self) -> None:
         self.mirror: Mirror | None = None
+        self.named: Iterable[OpenUpstream] = ()
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the mirror's Prometheus metrics; none if the mirror is disabled."""
+        """Yield the mirror's Prometheus metrics, if it is enabled, and those of named upstreams."""
+        yield from self._collect_named()
         if self.mirror is None:
             return
         mirror = self.mirror
@@ -65,3 +68,21 @@ class MirrorCollector(Collector):
             "1 while cached files are served without waiting, because the upstream is slow.",
             value=float(mirror.upstream.is_slow("repo")),
         )
+
+    def _collect_named(self) -> Iterator[Metric]:
+        requests = CounterMetricFamily(
+            "hexhub_upstream_requests",
+            "Requests to each vendor repository.",
+            labels=["upstream", "result"],
+        )
+        circuit = GaugeMetricFamily(
+            "hexhub_upstream_circuit_open",
+            "1 while requests to a vendor repository are paused after failures.",
+            labels=["upstream"],
+        )
+        for each in self.named:
+            upstream = each.mirror.upstream
+            for result, count in upstream.results.items():
+                requests.add_metric([upstream.name, result], count)
+            circuit.add_metric([upstream.name], float(upstream.circuit.state != "closed"))
+        yield from (requests, circuit)

@@ -57,7 +57,7 @@ class CacheIndex:
         """Called with the key of each file that is added, replaced or removed."""
         self.changes = 0
         """Incremented when any file may have changed."""
-        store.subscribe(self._changed)
+        self._unsubscribe = store.subscribe(self._changed)
 
     @property
     def store(self) -> Store:
@@ -314,6 +314,7 @@ class CacheIndex:
 
     async def close(self) -> None:
         """Cancel the background flush and write the pending rows."""
+        self._unsubscribe()
         if self._flushing is not None:
             self._flushing.cancel()
             await asyncio.gather(self._flushing, return_exceptions=True)

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import random
 import re
-from collections.abc import Callable, Iterable, Set
+from collections.abc import Awaitable, Callable, Iterable, Set
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, TypeVar
@@ -68,10 +69,9 @@ class Mirror:
         now: Callable[[], datetime],
         *,
         active_rules: ActiveRules,
-        quota: int = 0,
     ) -> None:
-        """`quota`: bytes of cached tarballs and documentation; 0 for no limit."""
         self.upstream = upstream
+        self.is_public = upstream.name == PUBLIC
         self.copies = CacheIndex(store, upstream.name)
         self.mirrored = FileCache(upstream, self.copies, storage, small, now)
         self.verified = VerifiedFiles(self.copies, self.mirrored, storage, small, public_key)
@@ -80,7 +80,10 @@ class Mirror:
         self.refresher = PackageRefresher(self.verified, self.poller, self.require_public_name)
         self.now = now
         self.active_rules = active_rules
-        self.quota = quota
+        self.quota = 0
+        """Bytes of cached tarballs and documentation; 0 for no limit."""
+        self.may_evict: Callable[[], Awaitable[bool]] | None = None
+        """Tests whether evicted files could be downloaded again."""
         self._store = store
         self._storage = storage
         self.names = PrivateNames(self, store)
@@ -92,7 +95,7 @@ class Mirror:
         self._preferred: tuple[int, frozenset[str]] | None = None
         self.names_changes = 0
         """Incremented when the set of withheld names may have changed."""
-        store.subscribe(self._changed)
+        self._unsubscribe = store.subscribe(self._changed)
 
     @property
     def rules(self) -> RuleSet:
@@ -124,12 +127,18 @@ class Mirror:
                 self._own_names = {package.name for package in view.scan(Package)}
         return self._own_names
 
+    def is_hosted(self, name: str) -> bool:
+        """Whether a package of this hub takes the place of the upstream's."""
+        return self.is_public and name in self.own_names and name not in self.preferred
+
     # Access checks
 
     def require_public_name(self, name: str) -> None:
         """Raise NotFound for an invalid or withheld name, exactly as for an unknown package."""
         if not PACKAGE_NAME.fullmatch(name):
             raise NotFound
+        if not self.is_public:
+            return  # clients name this repository explicitly, so no package can be confused
         with self._store.view() as view:
             if upstream_names.is_withheld(view, name):
                 raise NotFound
@@ -166,7 +175,7 @@ class Mirror:
         Downloads pass `trust_lists`: a copy that the polled lists confirm is not revalidated, and a
         slow upstream is not awaited. The lists do not show every change, so checks must not use it.
         """
-        self.require_public_name(name)
+        await self.names.require_requestable(name)
         path = f"packages/{name}"
 
         async def find() -> CacheResult:
@@ -221,12 +230,12 @@ class Mirror:
 
     async def docs(self, name: str, version: str) -> CacheResult:
         """Return a release's docs archive, fetching and caching it if needed."""
-        self.require_public_name(name)
+        await self.names.require_requestable(name)
         return await self.mirrored.get(f"docs/{name}-{version}.tar.gz", self.verified.docs)
 
     async def document(self, name: str, path: str) -> CacheResult:
         """Return an upstream API response about a package. `path` is relative to the API URL."""
-        self.require_public_name(name)
+        await self.names.require_requestable(name)
         return await self.mirrored.get(f"api/{path}", self.verified.document, at=path)
 
     async def installer_file(self, file: str) -> CacheResult:
@@ -235,9 +244,9 @@ class Mirror:
 
     async def cache_policy(self, path: str) -> CachePolicy:
         """Return the cache policy of a path. Raises NotFound if the path is not mirrored."""
-        if path.startswith("installs/"):
+        if self.is_public and path.startswith("installs/"):
             return await installs.cache_policy(self.verified, path.removeprefix("installs/"))
-        if path.startswith("builds/"):
+        if self.is_public and path.startswith("builds/"):
             return await builds.cache_policy(self.verified, path.removeprefix("builds/"))
         resource = resource_path.parse(path)
         if resource is None:
@@ -321,23 +330,33 @@ class Mirror:
             self.refresher.task(),
             Task("mirror_quota", self._enforce_quota, interval_s),
         ]
-        if self.upstream.name != PUBLIC:
+        if not self.is_public:
+            tasks.append(Task("mirror_names", self._fetch_names, None, initial_delay_s=0))
             return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
         return [*tasks, Task("mirror_names", self.names.check_names, interval_s)]
+
+    async def _fetch_names(self) -> None:
+        """Learn a named upstream's package names, so that they are not sent to another one."""
+        with suppress(HubError):
+            await self.mirrored.look_up("names", self.verified.listing)
 
     async def _survey(self) -> None:
         await self.copies.load_removed()
         await self.verified.removals.flush()
-        if self.upstream.name == PUBLIC:  # hosted names collide only with the public upstream's
+        if self.is_public:  # hosted names collide only with the public upstream's
             await self.names.backfill()
 
     async def _enforce_quota(self) -> None:
         # An offline mirror could not fetch an evicted file again.
-        if self.quota and not self.upstream.settings.offline:
-            self.evict(await self.files_to_evict(self.quota))
+        if not self.quota or self.upstream.settings.offline:
+            return
+        rows = await self.files_to_evict(self.quota)
+        if rows and (self.may_evict is None or await self.may_evict()):
+            self.evict(rows)
 
     async def close(self) -> None:
         """Cancel downloads, flush the cache index and close the upstream connections."""
+        self._unsubscribe()
         await self.mirrored.close()
         await self.copies.close()
         await self.upstream.close()

@@ -98,7 +98,7 @@ class OfflineRegistry:
                 for each in release.dependencies
                 if not each.optional
                 and each.repository in (None, mirror.upstream.name)
-                and (each.package not in mirror.own_names or each.package in mirror.preferred)
+                and not mirror.is_hosted(each.package)
             )
             for release in mirror.releases.without_removed(package)
             if release.version in cached

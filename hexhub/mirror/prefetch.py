@@ -35,7 +35,12 @@ async def fetch_lists(mirror: Mirror) -> list[FileResult]:
         await _fetch(mirror, "names", lambda: mirror.listing("names")),
         await _fetch(mirror, "versions", lambda: mirror.listing("versions")),
     ]
-    if all(each.status == "missing" for each in results) and await mirror.releases.has_no_lists():
+    if not mirror.is_public:  # a vendor refuses its missing lists with any status
+        is_listless = all(mirror.copies.get(each.path) is None for each in results)
+    else:
+        is_missing = all(each.status == "missing" for each in results)
+        is_listless = is_missing and await mirror.releases.has_no_lists()
+    if is_listless:
         return [FileResult(each.path, "skipped", "the upstream has no lists") for each in results]
     return results
 
@@ -44,7 +49,7 @@ async def fetch_release(
     mirror: Mirror, name: str, version: str, checksum: str | None, *, docs: bool
 ) -> list[FileResult]:
     """Cache everything that a client requests to install a release, and optionally its docs."""
-    if _is_hosted(mirror, name, version, checksum):
+    if mirror.is_public and _is_hosted(mirror, name, version, checksum):
         return [FileResult(f"packages/{name}", "skipped", "it is published here")]
     results = [await _fetch_entry(mirror, name)]
     path = f"tarballs/{name}-{version}.tar"
@@ -79,7 +84,7 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
     """
 
     async def load(name: str) -> list[wire.RegistryRelease]:
-        if mirror.upstream.name == PUBLIC and name not in mirror.preferred:
+        if mirror.is_public and name not in mirror.preferred:
             with mirror.copies.store.view() as view:
                 if (hosted := registry.package(view, PUBLIC, name)) is not None:
                     return list(hosted.releases)
@@ -143,7 +148,8 @@ async def _fetch(
         copy = await wait_for_download(mirror, path, get)
         await mirror.require_stored(copy.row)
     except NotFound:
-        return FileResult(path, "missing", "not found upstream, or the name is reserved")
+        cause = "the name is reserved" if mirror.is_public else "its license does not cover it"
+        return FileResult(path, "missing", f"not found upstream, or {cause}")
     except HubError as error:
         return FileResult(
             path, "refused" if isinstance(error, RefusedByRule) else "failed", str(error)

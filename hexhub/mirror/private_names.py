@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 import structlog
@@ -28,9 +28,33 @@ class PrivateNames:
         self._store = store
         self._backfilled: bytes | None = None
         """The log history whose former names are complete."""
+        self.is_known_elsewhere: Callable[[str], Awaitable[bool]] = _never
+        """Whether a named upstream other than this one has a package of this name."""
+        self.declared: frozenset[str] = frozenset()
+        """The packages that an administrator declared this named upstream to have."""
+
+    async def require_requestable(self, name: str) -> None:
+        """Raise NotFound unless a package may be requested. Raises the errors of fetching a list.
+
+        A name that belongs to another repository is sent only if this upstream lists it too. It is
+        not withheld outright, or a vendor could make any public package unavailable.
+        """
+        mirror = self._mirror
+        mirror.require_public_name(name)
+        is_hosted = not mirror.is_public and name.lower() in mirror.own_names
+        if not (is_hosted or await self.is_known_elsewhere(name)):
+            return
+        if name in self.declared or mirror.copies.get(f"packages/{name}") is not None:
+            return
+        if mirror.is_public and name in mirror.preferred:
+            return
+        if name not in (await mirror.entries("names"))[1]:
+            raise NotFound
 
     def withheld_among(self, names: Iterable[str]) -> set[str]:
         """Return the names that must not be requested from the upstream or served from it."""
+        if not self._mirror.is_public:
+            return set()
         with self._store.view() as view:
             return upstream_names.withheld_among(view, names, self._mirror.own_names)
 
@@ -46,7 +70,11 @@ class PrivateNames:
                 return True
             named = [row.name for row in view.scan(Organization) if _mentions(text, row.name)]
             ours = [*mirror.own_names, *(row.name for row in view.scan(FormerName))]
-        parts = [word for word in words if any(word in name for name in ours)]
+        parts = [
+            word
+            for word in words
+            if any(word in name for name in ours) or await self.is_known_elsewhere(word)
+        ]
         if not named and not parts:
             return False
         for newer_than in (None, mirror.now()):  # revalidate, as the package may be new upstream
@@ -169,6 +197,10 @@ class PrivateNames:
             package = row.params.get("package")
             repository = package.get("repository") if isinstance(package, dict) else None
             yield row.package.partition("/")[0], repository or row.organization or PUBLIC
+
+
+async def _never(_name: str) -> bool:
+    return False
 
 
 def _log_clash(repository: str, name: str) -> None:

@@ -1,4 +1,4 @@
-"""Applies cluster-wide mirror settings on top of this node's configuration."""
+"""Applies cluster-wide mirror settings on top of this node's configuration, to every upstream."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from cluster import Change
 from hexhub.domain.operations import mirror_settings
 from hexhub.domain.operations.mirror_settings import MIRROR, MirrorSettings
+from hexhub.mirror.upstream import UpstreamSettings
 from hexhub.schema import Setting
 
 if TYPE_CHECKING:
@@ -16,57 +17,47 @@ if TYPE_CHECKING:
 
 
 class SettingsOverride:
-    """Keeps the mirror's effective settings current. `configured` holds this node's defaults."""
+    """Keeps the effective settings of the attached mirrors current."""
 
-    def __init__(self, store: Store, mirror: Mirror) -> None:
+    def __init__(self, store: Store, settings: UpstreamSettings, quota: int) -> None:
         self._store = store
-        self._mirror = mirror
-        self._settings = mirror.upstream.settings
-        self.offline = self._settings.offline
+        self._settings = settings
+        self._quota = quota
+        self._mirrors: list[Mirror] = []
+        self.offline = settings.offline
         """Whether this node is configured as offline. Cluster settings cannot override this."""
-        self.configured = MirrorSettings(
+        self.effective = settings
+        """The public upstream's settings, with the overrides."""
+        self.quota = quota
+        """The effective quota of each upstream."""
+        store.subscribe(self._changed)
+        self._apply()
+
+    @property
+    def configured(self) -> MirrorSettings:
+        """This node's own values."""
+        return MirrorSettings(
             wait=round(self._settings.wait_s * 1000),
             timeout=round(self._settings.timeout_s * 1000),
             retry_attempts=self._settings.retry_attempts,
             retry_delay=round(self._settings.retry_delay_s * 1000),
             connections=self._settings.connections,
-            quota=mirror.quota,
+            quota=self._quota,
         )
-        store.subscribe(self._changed)
+
+    def attach(self, mirror: Mirror) -> None:
+        """Apply the settings to a mirror, now and after each change."""
+        self._mirrors.append(mirror)
         self._apply()
 
-    def configure(
-        self,
-        *,
-        wait: int,
-        timeout: int,
-        retry_attempts: int,
-        retry_delay: int,
-        connections: int,
-        quota: int,
-        polling: bool,
-    ) -> None:
-        """Apply this node's mirror timeouts, retries and limits. Times are in milliseconds.
+    def detach(self, mirror: Mirror) -> None:
+        """Stop updating a mirror."""
+        self._mirrors.remove(mirror)
 
-        Cluster-wide settings still take precedence.
-        """
-        self.configured = MirrorSettings(
-            wait=wait,
-            timeout=timeout,
-            retry_attempts=retry_attempts,
-            retry_delay=retry_delay,
-            connections=connections,
-            quota=quota,
-        )
-        self._settings = replace(
-            self._settings,
-            wait_s=wait / 1000,
-            timeout_s=timeout / 1000,
-            retry_attempts=retry_attempts,
-            retry_delay_s=retry_delay / 1000,
-            connections=connections,
-            polling=polling,
-        )
+    def configure(self, settings: UpstreamSettings, quota: int) -> None:
+        """Apply this node's reloaded timeouts, retries and limits. Overrides take precedence."""
+        self._settings = _with_limits(self._settings, settings)
+        self._quota = quota
         self._apply()
 
     def _changed(self, change: Change) -> None:
@@ -77,20 +68,37 @@ class SettingsOverride:
         with self._store.view() as view:
             new = mirror_settings.current(view)
         configured = self._settings
-        self._mirror.quota = self.configured.quota or 0 if new.quota is None else new.quota
-        self._mirror.upstream.adjust(
-            replace(
-                configured,
-                offline=self.offline or new.paused,
-                paused=new.paused and not self.offline,
-                wait_s=configured.wait_s if new.wait is None else new.wait / 1000,
-                timeout_s=configured.timeout_s if new.timeout is None else new.timeout / 1000,
-                retry_attempts=configured.retry_attempts
-                if new.retry_attempts is None
-                else new.retry_attempts,
-                retry_delay_s=configured.retry_delay_s
-                if new.retry_delay is None
-                else new.retry_delay / 1000,
-                connections=configured.connections if new.connections is None else new.connections,
-            )
+        self.quota = self._quota if new.quota is None else new.quota
+        self.effective = replace(
+            configured,
+            offline=self.offline or new.paused,
+            paused=new.paused and not self.offline,
+            wait_s=configured.wait_s if new.wait is None else new.wait / 1000,
+            timeout_s=configured.timeout_s if new.timeout is None else new.timeout / 1000,
+            retry_attempts=configured.retry_attempts
+            if new.retry_attempts is None
+            else new.retry_attempts,
+            retry_delay_s=configured.retry_delay_s
+            if new.retry_delay is None
+            else new.retry_delay / 1000,
+            connections=configured.connections if new.connections is None else new.connections,
         )
+        for mirror in self._mirrors:
+            mirror.quota = self.quota
+            limited = _with_limits(mirror.upstream.settings, self.effective)
+            mirror.upstream.adjust(
+                replace(limited, offline=self.effective.offline, paused=self.effective.paused)
+            )
+
+
+def _with_limits(settings: UpstreamSettings, source: UpstreamSettings) -> UpstreamSettings:
+    """Copy the values that can change at runtime. URLs and keys stay with their upstream."""
+    return replace(
+        settings,
+        wait_s=source.wait_s,
+        timeout_s=source.timeout_s,
+        retry_attempts=source.retry_attempts,
+        retry_delay_s=source.retry_delay_s,
+        connections=source.connections,
+        polling=source.polling,
+    )

@@ -88,6 +88,8 @@ class UpstreamSettings:
     auth_key: str | None = field(default=None, repr=False)
     """The Authorization header for the host of the repository."""
     user_agent: str = "HexHub"
+    allowed: Callable[[str], bool] | None = None
+    """Restricts the IP addresses of the upstream and its redirects."""
 
     def credentials(self, site: Site) -> dict[str, str]:
         """Return a site's authorization headers; empty unless it has the repository's origin."""
@@ -127,6 +129,14 @@ class AccessDenied(NotFound):
     """A 403: a missing file in an object store, or a refusal by the upstream or a web filter."""
 
 
+class KeyRejected(BadUpstreamResponse):
+    """A 401 or 402: the key is missing or wrong, or the license has expired."""
+
+    def __init__(self, message: str, status: int) -> None:
+        super().__init__(message)
+        self.status = status
+
+
 class _Failed(Exception):
     """A retryable failure. `connecting` is true if no connection was established."""
 
@@ -158,7 +168,14 @@ class Upstream:
             time_s=settings.timeout_s,
             at_once=0,  # `_slots` is the limit; queueing must not count as connect time
             ca_file=settings.ca_file,
+            allowed=settings.allowed,
         )
+
+    async def __aenter__(self) -> Upstream:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
 
     @property
     def name(self) -> str:
@@ -349,7 +366,11 @@ class Upstream:
             raise BadUpstreamResponse("the upstream sent too many redirects") from None
         except (ClientConnectionError, ClientError, TimeoutError) as error:
             raise _Failed(_describe_error(error)) from None
-        except (outbound.NotAllowed, ValueError):
+        except outbound.NotAllowed as error:
+            raise BadUpstreamResponse(
+                f"the upstream's URL or redirect is invalid: {error}"
+            ) from None
+        except ValueError:
             raise BadUpstreamResponse("the upstream's URL or redirect is invalid") from None
 
     async def _receive(
@@ -379,9 +400,12 @@ class Upstream:
             return
         if status in GONE:
             raise AccessDenied if status == 403 else NotFound
+        if status in (401, 402) and self.name != PUBLIC:
+            advice = "an administrator must check its license and key (hexhub doctor)"
+            raise KeyRejected(f"the upstream {self.name} refused the request: {advice}", status)
         if status == 401:
             given = "rejected" if self.settings.auth_key else "requires authentication: set"
-            raise BadUpstreamResponse(f"the upstream {given} UPSTREAM_AUTH_KEY")
+            raise KeyRejected(f"the upstream {given} UPSTREAM_AUTH_KEY", status)
         if status == 429 or status >= 500:
             raise _Failed(f"status {status}", after_s=outbound.retry_after_s(response, self._now()))
         raise BadUpstreamResponse(f"the upstream returned status {status}")

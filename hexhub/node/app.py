@@ -9,7 +9,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
-from functools import partial
 
 import structlog
 
@@ -20,7 +19,6 @@ from hexhub.backup import copied_tables
 from hexhub.backup.restore import is_interrupted
 from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
-from hexhub.derived.change_counters import UPSTREAM_LISTS
 from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.release_lists import ReleaseLists
@@ -56,9 +54,6 @@ from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
-from hexhub.mirror.fetch_coordinator import FetchCoordinator
-from hexhub.mirror.mirror import Mirror
-from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.node import branding, earlier_departure, keyring, storage_ownership, storage_sharing
 from hexhub.node.components import (
     backup_schedule,
@@ -66,16 +61,16 @@ from hexhub.node.components import (
     create_image_proxy,
     open_issuers,
     open_member_storage,
-    open_mirror,
     open_provider,
 )
+from hexhub.node.mirrors import MirrorServices, open_mirrors
 from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
 from hexhub.node.reloading import SettingsReloader, access_settings_of
 from hexhub.passwords import Passwords
 from hexhub.repositories.filtered import FilteredRepositories
 from hexhub.repositories.git_remotes import GitRemotes
 from hexhub.repositories.hosted import HostedRegistry
-from hexhub.repositories.merged import MergedRepository
+from hexhub.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.sandbox.inspection import TarballInspector
 from hexhub.sandbox.rendering import Renderer
@@ -201,10 +196,16 @@ async def open_hub(
         pictures = create_image_proxy(config, now)
         stack.push_async_callback(pictures.close)
         active_rules = ActiveRules(store, now)
-        mirror = _open_mirror(stack, config, node, files, active_rules)
-        if mirror is not None:
-            mirror.copies.on_change = topics.file_changed
-            mirror.poller.on_confirmed = partial(topics.counters.set_time, UPSTREAM_LISTS)
+        sealing_key = sealed.derive_key(root, "second factors")
+        services = MirrorServices(
+            node=node,
+            storage=files.storage,
+            small_blobs=files.small_blobs,
+            spool=files.spool,
+            active_rules=active_rules,
+            topics=topics,
+        )
+        mirror_settings, mirror, upstreams = open_mirrors(stack, config, services, sealing_key)
         hashing_key = await keyring.open_hashing_key(store, root)
         hub = Hub(
             node=node,
@@ -212,7 +213,7 @@ async def open_hub(
             storage=files.storage,
             keys=HubKeys(
                 token_key=TokenKey(root),
-                sealing_key=sealed.derive_key(root, "second factors"),
+                sealing_key=sealing_key,
                 hashing_key=hashing_key,
                 root=root,
                 registry=key,
@@ -221,9 +222,10 @@ async def open_hub(
             registry=Registry(
                 hosted=own,
                 filtered=FilteredRepositories(own, active_rules, store, key),
-                merged=MergedRepository(own, mirror, store, key) if mirror else None,
+                merged=MergedRepository(own, mirror, key) if mirror else None,
+                resigned=ResignedRepositories(key),
                 package_objects=Memo(topics),
-                settings_override=SettingsOverride(store, mirror) if mirror else None,
+                settings_override=mirror_settings,
             ),
             files=FileServices(
                 spool=files.spool,
@@ -232,9 +234,7 @@ async def open_hub(
                 git=GitRemotes(files.unpacked),
                 unpacking=files.unpacking,
                 collector=GarbageCollector(node, files.storage, ownership),
-                integrity=StorageIntegrity(
-                    node, files.storage, mirror.repair if mirror else None, now
-                ),
+                integrity=StorageIntegrity(node, files.storage, upstreams.repair, now),
                 migration=migration,
             ),
             search=Search(packages=Catalogue(store, releases), docs=docs_search),
@@ -248,6 +248,7 @@ async def open_hub(
             members=MemberSummaries(store),
             releases=releases,
             mirror=mirror,
+            upstreams=upstreams,
             jobs=Jobs(store, config.node_name, now),
             backups=backup_schedule(config),
             backlogs=Backlogs(node, _backfill(config, files.storage, store)),
@@ -329,27 +330,6 @@ def _open_docs_search(
     docs_search = DocsSearch(store, releases, unpacked, index, upstream=config.upstream_enabled)
     stack.push_async_callback(docs_search.close)
     return docs_search
-
-
-def _open_mirror(
-    stack: AsyncExitStack, config: Config, node: Node, files: _Files, active_rules: ActiveRules
-) -> Mirror | None:
-    """Open the mirror, if enabled, with fetch deduplication in a cluster."""
-    mirror = open_mirror(
-        config, node.store, files.storage, files.small_blobs, files.spool, active_rules
-    )
-    if mirror is None:
-        return None
-    stack.push_async_callback(mirror.close)
-    if node.clustered:
-        mirror.mirrored.coordinator = FetchCoordinator(
-            node.streams,
-            config.node_name,
-            node.members,
-            mirror.fetch_for_peer,
-            mirror.upstream.name,
-        )
-    return mirror
 
 
 def _backfill(config: Config, storage: Storage, store: Store) -> Backfill | None:

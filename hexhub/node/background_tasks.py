@@ -85,6 +85,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         yield hub.backups.ownership_task(hub.backup_source)
     if hub.mirror is not None:
         yield from hub.mirror.tasks()
+    yield hub.upstreams.task(hub.tasks)
 
 
 def _hook_sender(hub: Hub, config: Config) -> WebhookSender:

@@ -1,4 +1,4 @@
-"""Builds a node's components from its configuration: storage, mirror, OIDC, images, backups."""
+"""Builds a node's components from its configuration: storage, OIDC, images, backups."""
 
 from __future__ import annotations
 
@@ -19,14 +19,10 @@ from hexhub.backup.replacement import has_replaced_data
 from hexhub.backup.schedule import Schedule
 from hexhub.config import Config
 from hexhub.derived import table_scans
-from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.s3_url import S3Url
-from hexhub.mirror import verification
-from hexhub.mirror.mirror import Mirror
-from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider, ProviderSettings
 from hexhub.outbound import Client
@@ -38,7 +34,6 @@ from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import MARKERS, LocalStorage
 from hexhub.storage.member import MemberBucket, MemberDisk
-from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.replica_cache import ReplicaCache
@@ -244,55 +239,6 @@ def create_backfill(storage: PeerStorage | ReplicaBucketStorage, store: Store) -
         objects.REFERENCING_TABLES,
         objects.checksums_of,
         partial(table_scans.referenced_objects, settle_s=0),
-    )
-
-
-def open_mirror(
-    config: Config,
-    store: Store,
-    storage: Storage,
-    small_blobs: SmallBlobs,
-    spool: Spool,
-    active_rules: ActiveRules,
-) -> Mirror | None:
-    """Create the mirror without sending a request; None if the upstream is disabled."""
-    if not config.upstream_enabled:
-        return None
-    auth_key = config.upstream_auth_key
-    settings = UpstreamSettings(
-        urls={
-            "repo": config.upstream_repo_url,
-            "api": config.upstream_api_url,
-            "builds": config.upstream_builds_url,
-        },
-        timeout_s=config.upstream_timeout / 1000,
-        wait_s=config.upstream_wait / 1000,
-        retry_attempts=config.upstream_retry_attempts,
-        retry_delay_s=config.upstream_retry_delay / 1000,
-        connections=config.upstream_connections,
-        polling=config.upstream_polling,
-        ca_file=config.upstream_ca_file,
-        offline=config.offline,
-        key_unknown=config.upstream_key_unknown,
-        auth_key=auth_key.reveal() if auth_key else None,
-        user_agent=f"HexHub/{__version__} (caching mirror)",
-    )
-    if settings.key_unknown:
-        structlog.get_logger().warning(KEY_UNKNOWN, upstream=config.upstream_url, do=KEY_COMMAND)
-    if settings.auth_key is not None and config.upstream_repo_url.startswith("http:"):
-        structlog.get_logger().warning(
-            "UPSTREAM_AUTH_KEY is sent unencrypted; use an HTTPS upstream",
-            upstream=config.upstream_repo_url,
-        )
-    return Mirror(
-        Upstream(settings, spool, active_rules.now),
-        store,
-        storage,
-        small_blobs,
-        verification.public_key(config.upstream_public_key_file),
-        active_rules.now,
-        active_rules=active_rules,
-        quota=config.mirror_quota,
     )
 
 

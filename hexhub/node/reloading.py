@@ -13,6 +13,7 @@ from hexhub.errors import CannotStart
 from hexhub.hub import AccessSettings, Hub, ReloadResult
 from hexhub.node import branding
 from hexhub.node.components import provider_settings
+from hexhub.node.mirrors import upstream_settings
 from hexhub.storage.backends import replica_cache_of
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.s3 import S3Storage
@@ -108,16 +109,7 @@ def apply(config: Config, hub: Hub) -> None:
         hub.backups.every = config.backup_every
         hub.backups.keep = config.backup_keep
         hub.backups.passphrase = phrase.reveal() if phrase else None
-    if hub.registry.settings_override is not None:
-        hub.registry.settings_override.configure(
-            wait=config.upstream_wait,
-            timeout=config.upstream_timeout,
-            retry_attempts=config.upstream_retry_attempts,
-            retry_delay=config.upstream_retry_delay,
-            connections=config.upstream_connections,
-            quota=config.mirror_quota,
-            polling=config.upstream_polling,
-        )
+    hub.registry.settings_override.configure(upstream_settings(config), config.mirror_quota)
     storage = hub.storage
     bucket = storage.bucket if isinstance(storage, HybridStorage) else storage
     if isinstance(bucket, S3Storage):

@@ -7,6 +7,7 @@ when the registry entry cannot be loaded.
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -34,6 +35,7 @@ from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
 if TYPE_CHECKING:
     from cluster import Store, View
     from hexhub.mirror.mirror import Mirror
+    from hexhub.mirror.named_upstreams import NamedUpstreams
 
 CONCURRENCY = 16
 UPSTREAM_DEADLINE_S = 40.0
@@ -63,15 +65,12 @@ class RegistryFacts:
 
 
 class LockCheck:
-    """Serves one request or one pass over many lock files, and caches registry data for that long.
+    """Serves one request or one pass over many lock files, and caches its registry data."""
 
-    `mirror` is None without an upstream.
-    """
-
-    def __init__(self, store: Store, rules: ActiveRules, mirror: Mirror | None) -> None:
+    def __init__(self, store: Store, rules: ActiveRules, upstreams: NamedUpstreams) -> None:
         self._store = store
         self._rules = rules
-        self._mirror = mirror
+        self._upstreams = upstreams
         self._cached: dict[LockedRelease, RegistryFacts] = {}
         self._upgrades: dict[
             tuple[PackageKey, RuleSet, frozenset[str]], lock_findings.Upgrades
@@ -214,56 +213,62 @@ class LockCheck:
         An organization that the caller may not see looks exactly like a third-party repository.
         """
         found: dict[LockedRelease, RegistryFacts] = {}
-        remote: list[LockedRelease] = []
+        remote: dict[Mirror, list[LockedRelease]] = defaultdict(list)
+        named = {each.row.name: each for each in self._upstreams}
 
         def load_local(each: LockedRelease) -> None:
-            if not may_see(each.organization):
+            upstream = named.get(each.organization)
+            mirror = upstream.mirror if upstream else self._upstreams.mirror(PUBLIC)
+            if not may_see(upstream.row.organization if upstream else each.organization):
                 found[each] = RegistryFacts(not_checked=OTHER_REPOSITORY)
-            elif (facts := self._cached.get(each) or self._local(each)) is not None:
+            elif facts := self._cached.get(each) or (not upstream and self._local(each, mirror)):
                 found[each] = self._remember(each, facts)
             else:
+                assert mirror is not None
                 found[each] = RegistryFacts(not_checked=OUTAGE)  # until the upstream responds
-                remote.append(each)
+                remote[mirror].append(each)
 
-        async def load_remote(mirror: Mirror, pending: Iterator[LockedRelease]) -> None:
+        await time_slices.gather(map(load_local, releases))
+        # Each upstream has its own workers, so that one that hangs cannot delay the others.
+        await asyncio.gather(*(self._load_remote(*each, found) for each in remote.items()))
+        return found
+
+    async def _load_remote(
+        self, mirror: Mirror, remote: list[LockedRelease], found: dict[LockedRelease, RegistryFacts]
+    ) -> None:
+        async def load(pending: Iterator[LockedRelease]) -> None:
             for each in pending:
                 with suppress(HubError, TimeoutError):
                     found[each] = self._remember(each, await self._upstream(mirror, each))
                 await asyncio.sleep(0)
 
-        await time_slices.gather(map(load_local, releases))
-        if remote and self._mirror is not None:
-            # Cached entries first, so that a hanging upstream cannot use up their time.
-            copies = self._mirror.copies
-            cold = await time_slices.gather(
-                copies.get(f"packages/{one.name}") is None for one in remote
-            )
-            pending = (remote[i] for i in sorted(range(len(remote)), key=cold.__getitem__))
-            with suppress(TimeoutError):
-                async with asyncio.timeout(UPSTREAM_DEADLINE_S):
-                    await asyncio.gather(
-                        *(load_remote(self._mirror, pending) for _ in range(CONCURRENCY))
-                    )
-            for each in remote:  # cached evidence also applies after a failure or the deadline
-                if found[each].not_checked:
-                    status = await self._mirror.releases.cached(each.name, each.version)
-                    found[each] = RegistryFacts(
-                        self._with_stored_advisories(status.package) if status.package else None,
-                        not_checked=OUTAGE,
-                        removed=status.state is State.REMOVED,
-                    )
-                    await asyncio.sleep(0)
-        return found
+        # Cached entries first, so that a hanging upstream cannot use up their time.
+        cold = await time_slices.gather(
+            mirror.copies.get(f"packages/{one.name}") is None for one in remote
+        )
+        pending = (remote[i] for i in sorted(range(len(remote)), key=cold.__getitem__))
+        with suppress(TimeoutError):
+            async with asyncio.timeout(UPSTREAM_DEADLINE_S):
+                await asyncio.gather(*(load(pending) for _ in range(CONCURRENCY)))
+        for each in remote:  # cached evidence also applies after a failure or the deadline
+            if found[each].not_checked:
+                status = await mirror.releases.cached(each.name, each.version)
+                found[each] = RegistryFacts(
+                    self._with_stored_advisories(status.package) if status.package else None,
+                    not_checked=OUTAGE,
+                    removed=status.state is State.REMOVED,
+                )
+                await asyncio.sleep(0)
 
     def _remember(self, locked: LockedRelease, facts: RegistryFacts) -> RegistryFacts:
         if len(self._cached) < CACHED_MAX:
             self._cached[locked] = facts
         return facts
 
-    def _local(self, locked: LockedRelease) -> RegistryFacts | None:
+    def _local(self, locked: LockedRelease, public: Mirror | None) -> RegistryFacts | None:
         """The facts from this hub's tables, or None if the upstream must be queried."""
         repository, name = locked.organization, locked.name
-        if repository == PUBLIC and self._mirror is not None and name in self._mirror.preferred:
+        if repository == PUBLIC and public is not None and name in public.preferred:
             return None
         with self._store.view() as view:
             if (
@@ -274,7 +279,7 @@ class LockCheck:
                 return RegistryFacts(RegistryPackage(name, repository), own=True)
         if repository != PUBLIC:
             return RegistryFacts(own=True)
-        return RegistryFacts(not_checked=NO_UPSTREAM) if self._mirror is None else None
+        return RegistryFacts(not_checked=NO_UPSTREAM) if public is None else None
 
     def _with_stored_advisories(self, package: RegistryPackage) -> RegistryPackage:
         with self._store.view() as view:
@@ -284,7 +289,7 @@ class LockCheck:
         status = await mirror.releases.lookup(locked.name, locked.version, locked.checksum)
         package, release = status.package, None
         if package is not None:
-            if self._rules.for_repository(PUBLIC).needs_licenses(locked.name, locked.version):
+            if mirror.rules.needs_licenses(locked.name, locked.version):
                 package = await mirror.licenses.attach(package, locked.version)
             package = self._with_stored_advisories(package)
             release = _find(package, locked.version) if status.state is State.PRESENT else None

@@ -9,10 +9,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
+
+from cachetools import LRUCache
 
 from hexhub.derived.single_flight import SingleFlight
-from hexhub.domain.rules import license_rules, upstream_names
+from hexhub.domain.operations.upstreams import UPSTREAMS_MAX
+from hexhub.domain.rules import license_rules
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
@@ -26,9 +29,6 @@ from hexhub.repositories.hosted import OFF_LOOP_RELEASES, HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC
-
-if TYPE_CHECKING:
-    from cluster import Store
 
 T = TypeVar("T")
 
@@ -44,10 +44,12 @@ class MergedFile:
 
 
 class MergedRepository:
-    def __init__(self, own: HostedRegistry, mirror: Mirror, store: Store, key: RegistryKey) -> None:
+    """`own` is None for a named upstream, which is only re-signed."""
+
+    def __init__(self, own: HostedRegistry | None, mirror: Mirror, key: RegistryKey) -> None:
         self._own = own
+        self._name = mirror.upstream.name
         self._mirror = mirror
-        self._store = store
         self._key = key
         self._memo = SignedMemo[str](MEMO_MAX)
         self._signing = SingleFlight[Signed]()
@@ -87,7 +89,7 @@ class MergedRepository:
         rules = self._mirror.rules
 
         def remove_blocked() -> signing.Filtered:
-            facts = self._mirror.active_rules.with_advisories(PUBLIC, rules, package)
+            facts = self._mirror.active_rules.with_advisories(self._name, rules, package)
             return signing.remove_blocked(package, rules, now, facts)
 
         left = await self._run(package, remove_blocked)
@@ -157,7 +159,7 @@ class MergedRepository:
         rules, now = mirror.rules, mirror.now()
 
         def evaluate() -> dict[str, Verdict]:
-            facts = mirror.active_rules.with_advisories(PUBLIC, rules, package)
+            facts = mirror.active_rules.with_advisories(self._name, rules, package)
             found = blocked_releases.evaluate(package, rules, now, facts)
             for version, verdict in found.items():
                 if unchecked and verdict.rule and verdict.rule.kind == license_rules.KIND:
@@ -187,7 +189,7 @@ class MergedRepository:
                 package = await mirror.licenses.attach_cached(package)
             alone = tuple(each for each in package.releases if each.version == version)
             package = replace(package, releases=alone)
-            package = mirror.active_rules.with_advisories(PUBLIC, mirror.rules, package)
+            package = mirror.active_rules.with_advisories(self._name, mirror.rules, package)
         return mirror.rules.evaluate(name, version, package, mirror.now())
 
     async def list(self, path: str) -> MergedFile:
@@ -195,13 +197,15 @@ class MergedRepository:
         try:
             copy, entries = await self._mirror.verified.entries(path, patient=False)
         except HubError:
+            if self._own is None:
+                raise
             return MergedFile(await self._own.get(PUBLIC, path), None)
         source = (
             copy.row.checksum,
             self._mirror.active_rules.changes,
             self._mirror.names_changes,
             self._mirror.offline.revision,
-            self._own.state(PUBLIC),
+            self._own.state(PUBLIC) if self._own else self._key.public.fingerprint,
         )
         made = self._memo.get(path, source, self._mirror.now())
         if made is None:
@@ -212,9 +216,8 @@ class MergedRepository:
 
     async def _merge(self, path: str, entries: ListEntries, source: tuple[object, ...]) -> Signed:
         entries = await self._mirror.offline.filter_index(path, entries)
-        ours = await self._own.entries(PUBLIC, path)
-        with self._store.view() as view:
-            hidden = upstream_names.withheld_among(view, entries, self._mirror.own_names)
+        ours = await self._own.entries(PUBLIC, path) if self._own else {}
+        hidden = self._mirror.names.withheld_among(entries)
         yields = self._mirror.preferred
         rules = self._mirror.rules
         kept = {name: entry for name, entry in ours.items() if name not in yields}
@@ -226,8 +229,23 @@ class MergedRepository:
             if rules.rules:
                 merged = rules.filter_index(path, merged)
             merged |= kept
-            payload = wire.join((merged[name] for name in sorted(merged)), PUBLIC)
+            payload = wire.join((merged[name] for name in sorted(merged)), self._name)
             return signing.sign(payload, self._key.private)
 
         resource = await self._mirror.verified.on_thread(build)
         return self._memo.put(path, Signed(source, None, resource))
+
+
+class ResignedRepositories:
+    """The named upstreams as this hub signs them. Hex verifies organizations with the hub's key."""
+
+    def __init__(self, key: RegistryKey) -> None:
+        self._key = key
+        self._open: LRUCache[str, tuple[Mirror, MergedRepository]] = LRUCache(UPSTREAMS_MAX)
+
+    def of(self, mirror: Mirror) -> MergedRepository:
+        """Return the repository of a named upstream's current mirror."""
+        name = mirror.upstream.name
+        if name not in self._open or self._open[name][0] is not mirror:
+            self._open[name] = (mirror, MergedRepository(None, mirror, self._key))
+        return self._open[name][1]

@@ -36,7 +36,13 @@ from hexhub.schema.credentials import (
 from hexhub.schema.downloads import Downloads, DownloadTotal
 from hexhub.schema.hub_config import AppliedFile, AppliedPart, ApplyStep, SetUpChange, SetUpPart
 from hexhub.schema.jobs import Author, Job, OperationLock, PendingOperation
-from hexhub.schema.mirror import CachedFile, CachedFileUse, RetainedFlags, UpstreamRemoval
+from hexhub.schema.mirror import (
+    CachedFile,
+    CachedFileUse,
+    NamedUpstream,
+    RetainedFlags,
+    UpstreamRemoval,
+)
 from hexhub.schema.operations import KnownNetwork, Mail, Setting, ShortUrl
 from hexhub.schema.packages import (
     Owner,
@@ -129,6 +135,7 @@ __all__ = [
     "LockChange",
     "Mail",
     "Membership",
+    "NamedUpstream",
     "OauthClient",
     "OperationLock",
     "Organization",

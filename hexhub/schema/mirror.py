@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from datetime import datetime
 
+import msgspec
+
 from cluster import Record
 from hexhub.schema.base import Value, schema
 
@@ -68,3 +70,22 @@ class UpstreamRemoval(Record, kw_only=True):
     confirmed_at: datetime
     checksum: bytes | None = None
     listed_at: datetime | None = None
+
+
+@schema.table("upstreams", key=("name",))
+class NamedUpstream(Record, kw_only=True):
+    """A vendor repository or hex.pm organization, mirrored for those who can read `organization`.
+
+    `name` is the repository name in its signed files. `auth_key` is the encrypted value of the
+    Authorization header, and `key_from` its source in hub.yaml. `packages` names packages that the
+    upstream has, in case it publishes no lists.
+    """
+
+    name: str
+    url: str
+    organization: str
+    public_key: str
+    auth_key: bytes | None = None
+    key_from: dict[str, str] = msgspec.field(default_factory=dict)
+    packages: tuple[str, ...] = ()
+    created_at: datetime

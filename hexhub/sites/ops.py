@@ -182,6 +182,7 @@ def metrics_routes(metrics: Metrics) -> Routes:
         _require_scraper(call, insider=insider)
         metrics.node.hub = call.hub
         metrics.mirror.mirror = call.hub.mirror
+        metrics.mirror.named = call.hub.upstreams
         await metrics.collect()
         return Response(
             body=metrics.render(everything=insider), headers={"Content-Type": CONTENT_TYPE}

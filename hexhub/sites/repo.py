@@ -1,8 +1,9 @@
 """The repository that Hex clients resolve against and fetch from.
 
-Served at the root and under `/repo`, with each organization under `/repos/R` of both. Unauthorized
-requests get a 404, because a 401 would start an interactive login that hangs CI. Hex 2.6 gets a 401
-for a rejected token and a 403 without a credential. No status depends on whether a name exists.
+Served at the root and under `/repo`, with each organization and named upstream under `/repos/R` of
+both. Named upstreams are also under `/upstreams/R`. Unauthorized requests get a 404, because a 401
+would start an interactive login that hangs CI. Hex 2.6 gets a 401 for a rejected token and a 403
+without a credential. No status depends on whether a name exists.
 """
 
 from __future__ import annotations
@@ -28,10 +29,12 @@ from hexhub.sites.shared import archives
 READER = Access("who may fetch from the repository")
 ANYONE = Access("anyone")
 POLICY_READER = Access("who may read the policy")
+UPSTREAM_READER = Access("who may fetch from the upstream")
 
 PRINTED_DOCS_ROUTES = ("/docs/{file}", "/repos/{repository}/docs/{file}")
 """The archive URLs that mix prints after publishing documentation."""
 JAVA_DEFAULT_ACCEPT = "text/html, image/gif, image/jpeg"
+UPSTREAMS = "/upstreams/{repository}"
 
 
 async def _repo(call: Call, handler: Handler) -> StreamResponse:
@@ -40,6 +43,11 @@ async def _repo(call: Call, handler: Handler) -> StreamResponse:
     try:
         if call.route.allow is READER:
             await _require_fetch(call)
+            if (upstream := call.hub.upstreams.get(archives.repository(call))) is not None:
+                path = call.route.pattern.partition("{repository}/")[2].format_map(call.path)
+                return await repo_mirror.serve_named(call, upstream.mirror, path)
+            if call.route.pattern.startswith(UPSTREAMS):
+                raise NotFound
         return await handler(call)
     except (HubError, ClusterError) as error:
         return responses.error_text(call, error)
@@ -73,17 +81,18 @@ async def _require_fetch(call: Call) -> None:
     actor = await _actor(call)
     mirrored = call.hub.mirror is not None and call.hub.anonymous_read == "mirror"
     with call.hub.store.view() as view:
+        repository = permissions.governing_repository(view, archives.repository(call))
         allowed = (
             permissions.may_fetch_public(actor) or mirrored
-            if archives.repository(call) == PUBLIC
-            else permissions.may_fetch(view, actor, archives.repository(call))
+            if repository == PUBLIC
+            else permissions.may_fetch(view, actor, repository)
         )
     if not allowed:
         if actor.anonymous and client_workarounds.handles_auth_errors(call.user_agent):
             raise Forbidden(permissions.MISSING)  # a 404 would hide a failed workload identity
         raise NotFound
     call.actor = actor
-    call.cache_grant = auth.cache_grant(call, actor, "fetch", archives.repository(call))
+    call.cache_grant = auth.cache_grant(call, actor, "fetch", repository)
 
 
 async def _actor(call: Call) -> Actor:
@@ -102,6 +111,7 @@ async def _actor(call: Call) -> Actor:
 
 
 open_routes = Routes(_repo)
+upstream_routes = Routes(_repo)
 routes = Routes(_repo)
 
 
@@ -117,7 +127,7 @@ async def registry(call: Call) -> StreamResponse:
         if call.route.pattern.startswith("/repo/"):
             if name is None and not archives.may_read_hosted(call):
                 raise NotFound
-            return await repo_mirror.serve_merged(call, path, archives.cache_scope(call))
+            return await repo_mirror.serve_merged(call, mirror, path, archives.cache_scope(call))
         return await repo_mirror.serve_transparent(call, mirror, path, archives.cache_scope(call))
     archives.allow_caching(call, name or "")
     with repo_mirror.report_refusals(call):
@@ -169,13 +179,29 @@ async def public_key(call: Call) -> StreamResponse:
         keys = [key for key in keys if key.fingerprint == wanted.replace(" ", "+")]
         if not keys:
             raise NotFound
-    return Response(
-        body=keys[0].pem.encode(),
-        headers={
-            "Content-Type": "application/x-pem-file",
-            "Cache-Control": f"public, {REVALIDATE}",
-        },
-    )
+    return _pem_response(keys[0].pem, "public")
+
+
+@upstream_routes.get("/public_key", allow=UPSTREAM_READER)
+async def upstream_public_key(call: Call) -> StreamResponse:
+    """Serve a named upstream's public key to those who can fetch from it.
+
+    A failure corrupts Hex's configuration, so Hex gets the hub's key and reports a mismatch.
+    """
+    try:
+        await _require_fetch(call)
+        if (upstream := call.hub.upstreams.get(archives.repository(call))) is None:
+            raise NotFound
+    except (NotFound, Forbidden):
+        if not client_workarounds.is_hex(call.user_agent):
+            raise
+        return _pem_response(call.hub.keys.registry.public.pem, "private")
+    return _pem_response(upstream.row.public_key, "private")
+
+
+def _pem_response(pem: str, scope: str) -> Response:
+    headers = {"Content-Type": "application/x-pem-file", "Cache-Control": f"{scope}, {REVALIDATE}"}
+    return Response(body=pem.encode(), headers=headers)
 
 
 @open_routes.get("/installs/{file*}", allow=ANYONE)
@@ -204,3 +230,5 @@ def all_routes() -> Iterator[Route]:
         yield from open_routes.under(base)
         yield from routes.under(base)
         yield from routes.under(f"{base}/repos/{{repository}}")
+    yield from routes.under(UPSTREAMS)
+    yield from upstream_routes.under(UPSTREAMS)

@@ -64,11 +64,11 @@ async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -
     )
 
 
-async def serve_merged(call: Call, path: str, scope: str) -> StreamResponse:
+async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """Serve a registry resource that this hub has merged, filtered and signed."""
-    merged, mirror = call.hub.registry.merged, call.hub.mirror
+    registry = call.hub.registry
+    merged = registry.merged if mirror.is_public else registry.resigned.of(mirror)
     assert merged is not None
-    assert mirror is not None
     topic = path.removeprefix("packages/") if "/" in path else ""
     stamp = _stamp(call, topic, mirror.copies.key(path))
     if path in ("names", "versions"):
@@ -81,6 +81,16 @@ async def serve_merged(call: Call, path: str, scope: str) -> StreamResponse:
         _record_response(call, mirror, found.copy, stamp)
         fields = cache_headers(found.copy, scope, FOR_A_MINUTE)
     return serve_signed(call, found.signed, fields)
+
+
+async def serve_named(call: Call, mirror: Mirror, path: str) -> StreamResponse:
+    """Serve a named upstream's file, with its own signature or, below `/repo`, with the hub's."""
+    if path.startswith("tarballs/"):
+        return await tarball(call, mirror, path, "private")
+    if path.startswith("docs/"):
+        return await docs_archive(call, mirror, path, "private")
+    serve = serve_merged if call.route.pattern.startswith("/repo/") else serve_transparent
+    return await serve(call, mirror, path, "private")
 
 
 def serve_signed(call: Call, resource: SignedResource, headers: dict[str, str]) -> StreamResponse:
@@ -170,7 +180,7 @@ def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp
     if short:
         seconds = SHORT_TTL_S if seconds is None else min(seconds, SHORT_TTL_S)
     # The shared word holds the time of the public upstream's polls.
-    renewed = copy.listed and not short and mirror.upstream.name == PUBLIC
+    renewed = copy.listed and not short and mirror.is_public
     call.cache_terms = CacheTerms(
         stamp=stamp,
         until=None if seconds is None else now + seconds,

@@ -30,6 +30,7 @@ class Snippet:
 
 CATALOG = {
     "mix-repository": Snippet(commands.mix_repository),
+    "mix-upstream": Snippet(commands.mix_upstream),
     "mix-dependency": Snippet(config_files.mix_dependency, "mix.exs"),
     "mix-publish": Snippet(commands.mix_publish),
     "mix-publish-docs": Snippet(commands.mix_publish_docs),

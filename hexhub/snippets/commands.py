@@ -37,6 +37,14 @@ def mix_repository(target: Target) -> str:
     )
 
 
+def mix_upstream(target: Target) -> str:
+    """The command that makes mix fetch a vendor's packages from the hub, with the vendor's key."""
+    return (
+        f"mix hex.repo add {target.repository} {target.url}/upstreams/{target.repository}"
+        f" --fetch-public-key {target.fingerprint} --auth-key {target.read_key}"
+    )
+
+
 def mix_replace_key(target: Target) -> str:
     """The commands that replace retired signing keys in all of mix's repositories.
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 from cluster import Change, Record, View
 from hexhub.derived import table_scans
 from hexhub.domain.catalog import advisories
+from hexhub.domain.operations import cached_files
 from hexhub.domain.projects import project_alerts, projects
 from hexhub.schema import (
     PUBLIC,
@@ -113,7 +114,7 @@ class ProjectChecks:
         """Buffer the changed rows that can affect findings."""
         at = asyncio.get_running_loop().time()
         for record, key in change.keys or ():
-            if record in CONCERN and (record is not CachedFile or key[0].startswith(ENTRY)):
+            if record in CONCERN and (record is not CachedFile or _is_entry(key[0])):
                 self._changes[record, key] = at
                 self._wake.set()
 
@@ -243,13 +244,18 @@ def _affected_versions(
     if record in (Release, UpstreamRemoval):
         yield key[0], key[1], key[2]
     elif record is CachedFile:
-        name = key[0].removeprefix(ENTRY)
-        yield from ((PUBLIC, name, version) for version in locked(PUBLIC, name))
+        upstream, path = cached_files.split_key(key[0])
+        name = path.removeprefix(ENTRY)
+        yield from ((upstream, name, version) for version in locked(upstream, name))
     elif (advisory := view.get(Advisory, key[0])) is not None:
         for about in advisory.affected:
             for version in locked(about.repository, about.package):
                 if advisories.may_affect(advisory, about.repository, about.package, version):
                     yield about.repository, about.package, version
+
+
+def _is_entry(key: str) -> bool:
+    return cached_files.split_key(key)[1].startswith(ENTRY)
 
 
 def _key(lock: ProjectLock) -> LockKey:

@@ -8,11 +8,14 @@ from datetime import timedelta
 
 from hexhub import schema as s
 from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.operations.cached_files import with_path
 from tests.aged_hub.nodes import until
 from tests.aged_hub.site import Site
 from tests.hexhub.hubs import Person
+from tests.hexhub.packages import package
 from tests.support import aged_hub as aged
 from tests.support.aged_hub import ADMIN, LARGE_ORG
+from tests.support.source_registry import Registry
 
 CONFIGURED = "configured"
 MIRRORED = aged.DEPENDENCIES[0]
@@ -152,6 +155,27 @@ async def change_mirror(site: Site) -> None:
     await site.form("/admin/upstream/test", writes=False)
 
 
+async def change_upstreams(site: Site) -> None:
+    """Removing an upstream deletes as many cache rows as a large package has releases."""
+    vendor = Registry("vendor")
+    vendor.add(package("paid"))
+    with vendor.build().serve() as url:
+        given = {"name": "vendor", "url": url, "org": LARGE_ORG, "fingerprint": vendor.fingerprint}
+        await site.operator("POST", "/upstreams", given)
+        await site.operator("PUT", "/upstreams/vendor", {"key": "license"})
+        mirror = site.node.hub.upstreams.mirror("vendor")
+        row = (await mirror.tarball("paid", "1.0.0")).row
+        for number in range(site.size.releases):
+            mirror.copies.put(with_path(row, f"tarballs/paid-2.0.{number}.tar"))
+        assert await mirror.copies.flush()
+        await site.operator("DELETE", "/upstreams/vendor")
+        assert not any(row.path.startswith("~") for row in site.rows(s.CachedFile))
+        await site.form("/admin/vendors", given)
+        await site.form("/admin/vendors/vendor", {"url": url, "org": LARGE_ORG, "token": "license"})
+        await site.form("/admin/vendors/vendor/test", writes=False)
+        await site.form("/admin/vendors/vendor/remove")
+
+
 async def let_history_expire(site: Site) -> None:
     """After months, the background tasks delete tokens, keys, deliveries and expired releases."""
     site.node.clock.ahead += timedelta(days=200)
@@ -168,4 +192,5 @@ STEPS = (
     stop_jobs,
     use_assistant_routes,
     change_mirror,
+    change_upstreams,
 )

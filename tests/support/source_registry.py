@@ -19,9 +19,12 @@ PEM, FINGERPRINT = signing_key.public_key_pem(KEY), signing_key.fingerprint(KEY.
 class Registry:
     """Add releases, then call `build`. `files` has the content by path."""
 
-    def __init__(self, name, prefix=""):
-        self.name, self.prefix = name, prefix
-        self.releases, self.files = {}, {"/public_key": PEM}
+    def __init__(self, name, prefix="", key=KEY):
+        self.name, self.prefix, self.key = name, prefix, key
+        self.fingerprint = signing_key.fingerprint(key)
+        self.releases, self.files = {}, {"/public_key": signing_key.public_key_pem(key)}
+        self.refusal = 401
+        """The status for a wrong secret."""
         self.statuses, self.requests = {}, Counter()
         self.secret = None
         self.limit = None
@@ -77,7 +80,7 @@ class Registry:
             self.files[f"/api{self.prefix}/packages/{name}"] = json.dumps(listed[-1]).encode()
         self.files[f"/api{self.prefix}/packages"] = json.dumps(listed).encode()
         for path, payload in payloads.items():
-            self.files[f"{self.prefix}/{path}"] = envelope.seal(payload, KEY)
+            self.files[f"{self.prefix}/{path}"] = envelope.seal(payload, self.key)
         return self
 
     def write(self, folder):
@@ -102,7 +105,7 @@ class Registry:
                     self.limited += 1
                     return 429, {"X-RateLimit-Reset": self._blocked_until}, b"{}"
         if self.secret not in (None, authorization) and path != "/public_key":
-            return 401, {}, b""
+            return self.refusal, {}, b""
         if path in self.statuses or path not in self.files:
             return self.statuses.get(path, 404), {}, b""
         if path.endswith("/owners"):  # like a proxy that ignores Accept-Encoding

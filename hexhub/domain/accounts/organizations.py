@@ -19,6 +19,7 @@ from hexhub.schema import (
     FormerUser,
     GroupRole,
     Membership,
+    NamedUpstream,
     Organization,
     Owner,
     User,
@@ -47,7 +48,7 @@ def create(
     name = name.lower() if isinstance(name, str) else name
     validation.check({"name": validation.organization_name(name)})
     assert isinstance(name, str)
-    if any(tx.get(record, name) for record in (Organization, User, FormerUser)):
+    if any(tx.get(record, name) for record in (Organization, User, FormerUser, NamedUpstream)):
         raise Invalid({"name": "has already been taken"})
     organization = Organization(name=name, created_at=now, updated_at=now)
     tx.put(organization)

@@ -20,6 +20,7 @@ from hexhub.errors import Forbidden, NotFound, Unauthenticated
 from hexhub.schema import (
     PUBLIC,
     Key,
+    NamedUpstream,
     Organization,
     Owner,
     Package,
@@ -228,6 +229,13 @@ def require_admin(actor: Actor, *, write: bool) -> None:
         raise Forbidden(
             f"This operation requires a hub administrator's key or login with the permission {needed}."
         )
+
+
+def governing_repository(view: View, repository: str) -> str:
+    """Return the repository whose permissions apply: for a named upstream, its organization."""
+    is_name = repository != PUBLIC and len(repository) <= 64 and repository.isprintable()
+    upstream = view.get(NamedUpstream, repository) if is_name else None
+    return upstream.organization if upstream else repository
 
 
 def may_see(view: View, actor: Actor, repository: str) -> bool:

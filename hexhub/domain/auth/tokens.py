@@ -141,7 +141,7 @@ def _row_for_key(
     source = principals.of_key(view, job_keys.rows_of_secret(view, lookup), now)
     if source is None or source.key is None:
         raise OauthRefused("invalid_client", "Invalid API key")
-    key = source.key
+    key, wanted = source.key, tuple(dict.fromkeys(_governing_scope(view, each) for each in wanted))
     if source.is_job:
         found = scopes.of_job(permissions.of_job(source), wanted)
     else:
@@ -159,6 +159,14 @@ def _row_for_key(
         created_at=now,
         expires_at=now + ACCESS_LIFETIME,
     )
+
+
+def _governing_scope(view: View, scope: str) -> str:
+    """Hex requests `repository:NAME` for a mirrored hex.pm organization too."""
+    domain, _, name = scope.partition(":")
+    if domain != "repository" or not name:
+        return scope
+    return f"repository:{permissions.governing_repository(view, name)}"
 
 
 def _row_of(view: View, claims: Claims) -> Token | None:

@@ -20,6 +20,7 @@ from hexhub.domain.accounts import invitations
 from hexhub.domain.cascade.table_bounds import Accumulates, AtMost, Bound, Expires, Managed
 from hexhub.domain.catalog import downloads
 from hexhub.domain.core import objects
+from hexhub.domain.operations import upstreams
 from hexhub.domain.projects import accepted_advisories, projects
 from hexhub.domain.rules import policies, upstream_names
 from hexhub.domain.trusted_publishing import issuers, publishers
@@ -341,6 +342,11 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     ),
     s.ProjectDigest: (ONE_PER_USER, OF_USER),
     # Mirror
+    # An organization cannot be deleted while it has an upstream, whose cache may be irreplaceable.
+    s.NamedUpstream: (
+        AtMost(upstreams.UPSTREAMS_MAX),
+        ChildOf(s.Organization, ("organization",), delete=KEEP),
+    ),
     s.CachedFile: (Accumulates("a file that the mirror caches, unless it has a quota"),),
     s.CachedFileUse: (AtMost(1, per=s.CachedFile), ChildOf(s.CachedFile, ("path",))),
     s.UpstreamRemoval: (Accumulates("a release that an upstream removes"),),

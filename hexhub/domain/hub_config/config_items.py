@@ -17,9 +17,9 @@ from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import publishing_rules, quotas
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import webhooks_items
+from hexhub.domain.hub_config import upstream_items, webhooks_items
 from hexhub.domain.lifecycle import retention
-from hexhub.domain.operations import notices
+from hexhub.domain.operations import notices, upstreams
 from hexhub.domain.projects import accepted_advisories
 from hexhub.domain.rules import policies, release_rules, upstream_names
 from hexhub.domain.sso import group_roles
@@ -567,6 +567,12 @@ KINDS = (
         webhooks_items.list_current,
         lambda tx, origin, name, value, now: None,
         webhooks_items.remove,
+    ),
+    Kind(
+        upstream_items.UPSTREAM,
+        upstream_items.list_current,
+        lambda tx, origin, name, value, now: None,
+        lambda tx, origin, name, now: upstreams.remove(tx, origin, name[0], now),
     ),
     Kind(
         "notice", _notice, _put_notice, lambda tx, origin, name, now: notices.clear(tx, origin, now)

@@ -9,25 +9,26 @@ from __future__ import annotations
 
 import hashlib
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Any, NoReturn
 
 import msgspec
 
-from cluster import Transaction, View
+from cluster import Record, Transaction, View
 from hexhub.domain.accounts import memberships
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import config_items, steps, webhooks_items
+from hexhub.domain.hub_config import config_items, steps, upstream_items, webhooks_items
 from hexhub.domain.hub_config.config_items import KINDS, Name, Parts
 from hexhub.domain.hub_config.steps import Change, CurrentItems, Prune, Put, Step
+from hexhub.domain.hub_config.upstream_items import UPSTREAM
 from hexhub.domain.hub_config.webhooks_items import HOOK, Box
 from hexhub.domain.rules import release_rules
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
 from hexhub.errors import Invalid
 from hexhub.formats.hub_config_file import HubFile, Organization, Package, Publishing
-from hexhub.schema import PUBLIC, AppliedPart, Hook
+from hexhub.schema import PUBLIC, AppliedPart, Hook, NamedUpstream
 
 CHANGES_MAX = 500
 SIZE_MAX = 256 * 1024
@@ -86,6 +87,7 @@ def export_config(view: View) -> HubFile:
         "groups": groups,
         "issuers": {name: value for (name,), value in existing["issuer"] if name != GITHUB},
         **of[PUBLIC],
+        "upstreams": {name: value for (name,), value in existing[UPSTREAM]},
         "reserved_names": [name for (name,), _ in existing["reserved name"]],
         "notice": next((value for _, value in existing["notice"]), None),
     }
@@ -135,6 +137,8 @@ def _parts(file: HubFile, now: datetime) -> Iterator[tuple[str, Name, Any]]:
         for right in rights:
             where, _, role = right.rpartition(":")
             yield "group", (group, where), role
+    for name, upstream in (file.upstreams or {}).items():
+        yield UPSTREAM, (name,), config_items.to_builtins(upstream)
     for pattern in file.reserved_names or ():
         yield "reserved name", (pattern,), None
     if file.notice is not None:
@@ -246,11 +250,18 @@ def _run(
     prune: bool,
 ) -> Iterator[tuple[Step, Change | None]]:
     """Find and run one step at a time, because each may depend on those before it."""
-    hooks = webhooks_items.resolve_all(tx, wanted[HOOK], box, now)
+    resolved: dict[str, Mapping[Name, tuple[Any, Record]]] = {
+        HOOK: webhooks_items.resolve_all(tx, wanted[HOOK], box, now),
+        # An apply that an earlier release left unfinished has no such kind.
+        UPSTREAM: upstream_items.resolve_all(tx, wanted.get(UPSTREAM, {}), box, now),
+    }
     wanted = wanted | {"member": config_items.resolve_members(tx, wanted["member"])}
-    wanted = wanted | {HOOK: {name: value for name, (value, _) in hooks.items()}}
+    rows: dict[tuple[str, Name], Record] = {}
+    for kind, items in resolved.items():
+        wanted[kind] = {name: value for name, (value, _) in items.items()}
+        rows |= {(kind, name): row for name, (_, row) in items.items()}
     current = CurrentItems(tx, whole=True)
-    for put in _puts(tx, wanted, {name: row for name, (_, row) in hooks.items()}, current, now):
+    for put in _puts(tx, wanted, rows, current, now):
         change = put.run(tx, origin, current, now)
         yield put, change
         if change is not None:
@@ -264,11 +275,14 @@ def _run(
 def _puts(
     view: View,
     wanted: dict[str, Parts],
-    hooks: dict[Name, Hook],
+    rows: Mapping[tuple[str, Name], Record],
     current: CurrentItems,
     now: datetime,
 ) -> Iterator[Put]:
-    """Yield a step for each wanted item that differs or is not managed yet."""
+    """Yield a step for each wanted item that differs or is not managed yet.
+
+    `rows` has the items with secrets, which are encrypted before a step is stored.
+    """
     with_admin = {name[0] for name, role in wanted["member"].items() if role == "admin"}
     managed = {(row.kind, row.name) for row in view.scan(AppliedPart)}
     for kind in KINDS:
@@ -278,13 +292,15 @@ def _puts(
             if same and (kind.word, name) in managed:
                 continue
             is_edit = kind.word == "publisher" and not same
+            row = rows.get((kind.word, name))
             yield Put(
                 kind=kind.word,
                 name=name,
                 value=value,
                 has_admin=kind.word == "organization" and name[0] in with_admin,
                 replaces=_edited_publisher(view, name, items, now) if is_edit else None,
-                hook=hooks[name] if kind.word == HOOK else None,
+                hook=row if isinstance(row, Hook) else None,
+                upstream=row if isinstance(row, NamedUpstream) else None,
             )
 
 

@@ -15,9 +15,10 @@ from cluster import KeyInvalid, Transaction, View
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import config_items
 from hexhub.domain.hub_config.config_items import KINDS, Kind, Name, Parts
+from hexhub.domain.operations import upstreams
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Errors, Invalid, NotFound
-from hexhub.schema import AppliedPart, Hook
+from hexhub.schema import AppliedPart, Hook, NamedUpstream
 
 LAST_ADMIN = "admin (kept as the last administrator, and no longer managed)"
 
@@ -72,6 +73,8 @@ class Put(_Step, frozen=True, kw_only=True):
     """For a publisher: the managed publisher that it is an edit of."""
     hook: Hook | None = None
     """For a webhook: its row, with encrypted secrets."""
+    upstream: NamedUpstream | None = None
+    """For an upstream: its row, with the encrypted key."""
 
     def run(
         self, tx: Transaction, origin: Origin, current: CurrentItems, now: datetime
@@ -92,6 +95,8 @@ class Put(_Step, frozen=True, kw_only=True):
                 config_items.create_organization(tx, origin, name[0], self.has_admin, now)
             elif self.hook is not None:
                 webhooks.save(tx, origin, self.hook, now)
+            elif self.upstream is not None:
+                upstreams.save(tx, origin, self.upstream, now)
             else:
                 kind.put(tx, origin, name, self.value, now)
             if self.replaces is not None:

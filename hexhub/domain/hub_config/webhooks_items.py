@@ -25,12 +25,12 @@ CHANGED = {"value": "(another)"}
 
 
 class Box(Protocol):
-    """Encrypts, decrypts and generates webhook secrets."""
+    """Encrypts, decrypts and generates the secrets of a configuration."""
 
-    def seal(self, value: bytes) -> bytes:
+    def seal(self, value: bytes, purpose: str = webhooks.PURPOSE) -> bytes:
         """Encrypt a secret."""
 
-    def open(self, wrapped: bytes) -> bytes:
+    def open(self, wrapped: bytes, purpose: str = webhooks.PURPOSE) -> bytes:
         """Decrypt a secret. Raises Malformed."""
 
     def make(self) -> bytes:
@@ -111,7 +111,7 @@ def _resolve(before: Hook | None, name: Name, value: Any, box: Box, now: datetim
     if secret is not None and secret.get("value"):
         row = _with_secret(row, _key(secret["value"]), box, now)
     elif secret_from and (before is None or before.secret_from != secret_from):
-        raise Invalid({"secret": _missing(secret_from)})
+        raise Invalid({"secret": missing_secret(secret_from)})
     off = None if value.get("active") is not False else row.off or "disabled in hub.yaml"
     return msgspec.structs.replace(
         row,
@@ -135,7 +135,7 @@ def _with_address(
 ) -> Hook:
     if url is None:
         if row is None or url_from != (row.url_from or _variable(name)):
-            raise Invalid({"url": _missing(url_from)})
+            raise Invalid({"url": missing_secret(url_from)})
         return row
     if problem := webhooks.url_problem(url):
         raise Invalid({"url": problem})
@@ -175,7 +175,7 @@ def _key(text: str) -> bytes:
         raise Invalid({"secret": str(error)}) from None
 
 
-def _missing(place: dict[str, str]) -> str:
+def missing_secret(place: dict[str, str]) -> str:
     """Return the error message for a required secret that was not supplied."""
     if "file" in place:
         return f"the file {place['file']} is missing or empty"

@@ -15,7 +15,7 @@ from hexhub.domain.catalog import owners
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.lifecycle import removals
-from hexhub.domain.operations import batches
+from hexhub.domain.operations import batches, upstreams
 from hexhub.errors import Invalid
 from hexhub.schema import (
     PUBLIC,
@@ -83,6 +83,12 @@ def remove(
         )
         listed = ", ".join(needed[:10])
         raise Invalid({"organization": f"is the only {role} of public packages: {listed}"})
+    if mirrored := upstreams.of_organization(tx, name):
+        problem = (
+            f"has the upstream {mirrored[0].name}: remove it with `hexhub upstream remove`, or "
+            "move it with `hexhub upstream set --org`"
+        )
+        raise Invalid({"organization": problem})
     for owner in tx.find(Owner, "user", name):
         if owner.repository != name:
             tx.delete(owner)

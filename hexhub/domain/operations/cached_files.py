@@ -12,7 +12,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.formats import resource_path
 from hexhub.formats.version import Version
-from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, UpstreamRemoval
+from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, NamedUpstream, UpstreamRemoval
 
 DOCS = "docs/"
 EVICTABLE = ("tarballs/", "docs/", "builds/")
@@ -105,8 +105,15 @@ def is_outdated(row: CachedFile, current: CachedFile | None, replaces: bytes | N
     return current.fetched_at > row.fetched_at
 
 
+def _exists(view: View, upstream: str) -> bool:
+    """A node may finish a download after the upstream's removal has deleted its rows."""
+    return upstream == PUBLIC or view.get(NamedUpstream, upstream) is not None
+
+
 def write(tx: Transaction, upstream: str, changes: Mapping[str, RowChange]) -> None:
     """Apply changes by path, except outdated ones. A deletion includes the access time."""
+    if not _exists(tx, upstream):
+        return
     for path, change in changes.items():
         key = row_key(upstream, path)
         old = tx.get(CachedFile, key)
@@ -141,7 +148,7 @@ def record_removals(tx: Transaction, rows: Iterable[UpstreamRemoval]) -> None:
     """Store upstream removals, merged with the existing records."""
     for row in rows:
         old = tx.get(UpstreamRemoval, row.upstream, row.package, row.version)
-        if (merged := merge_removals(old, row)) != old:
+        if (merged := merge_removals(old, row)) != old and _exists(tx, row.upstream):
             tx.put(merged)
 
 

@@ -9,12 +9,13 @@ import msgspec
 
 from cluster import Record, Transaction, View
 from hexhub.domain.core import encryption, settings
+from hexhub.domain.operations import upstreams
 from hexhub.domain.webhooks import webhooks
 from hexhub.formats import sealed
-from hexhub.schema import Hook, Identity, Setting, SetUpPart, TwoFactor
+from hexhub.schema import Hook, Identity, NamedUpstream, Setting, SetUpPart, TwoFactor
 
 SECOND_FACTORS = "second factors"
-"""Purpose of the key that is derived for TOTP secrets, webhooks and staged configuration."""
+"""Purpose of the key that is derived for TOTP secrets, webhooks and upstream keys."""
 SECOND_FACTOR = "second factor"
 REFRESH_TOKEN = "refresh token"
 BATCH_BYTES = 384 * 1024
@@ -52,6 +53,7 @@ TABLES = (
     EncryptedTable(Hook, ("organization", "id"), ("url", "secrets"), webhooks.PURPOSE),
     EncryptedTable(SetUpPart, ("id", "n"), ("data",), webhooks.PURPOSE),
     EncryptedTable(Identity, ("id",), ("refresh_token",), REFRESH_TOKEN, derived_key=False),
+    EncryptedTable(NamedUpstream, ("name",), ("auth_key",), upstreams.PURPOSE),
 )
 RowKey = tuple[EncryptedTable, tuple[str, ...]]
 

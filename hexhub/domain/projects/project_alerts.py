@@ -143,7 +143,8 @@ def _announce(
             "clean_version": result.clean,
         }
         for result, finding in new_findings
-        if result.release.organization in (PUBLIC, lock.organization)
+        if permissions.governing_repository(tx, result.release.organization)
+        in (PUBLIC, lock.organization)
     ]
     if known:
         first = known[0]
@@ -192,7 +193,9 @@ def add_to_digests(
         lines = [
             format_finding(lock, result, finding)
             for result, finding in new_findings
-            if permissions.may_see(tx, actor, result.release.organization)
+            if permissions.may_see(
+                tx, actor, permissions.governing_repository(tx, result.release.organization)
+            )
         ]
         if not lines:
             continue
@@ -211,14 +214,15 @@ def _is_due(row: ProjectDigest, now: datetime) -> bool:
     return bool(row.waiting) and (row.sent_at is None or row.sent_at + MAIL_EVERY <= now)
 
 
-def _organizations_of(line: str) -> tuple[str, ...]:
+def _organizations_of(view: View, line: str) -> tuple[str, ...]:
     found = LINE_ORGANIZATIONS.match(line)
-    return found.groups(PUBLIC) if found else ()
+    names = found.groups(PUBLIC) if found else ()
+    return tuple(permissions.governing_repository(view, name) for name in names)
 
 
 def _may_read(view: View, username: str, line: str) -> bool:
     """Whether the user still has access to a finding, which can wait a day for its digest."""
-    names, actor = _organizations_of(line), Actor(user=view.get(User, username))
+    names, actor = _organizations_of(view, line), Actor(user=view.get(User, username))
     return bool(names) and all(permissions.may_see(view, actor, name) for name in names)
 
 
@@ -234,6 +238,6 @@ def send_digests(tx: Transaction, usernames: Iterable[str], now: datetime) -> No
             continue
         lines = {f"line{n:02d}": each for n, each in enumerate(readable)}
         lines |= {"line99": f"and {row.more} more"} if row.more else {}
-        about = {name for line in readable for name in _organizations_of(line)}
+        about = {name for line in readable for name in _organizations_of(tx, line)}
         mail_queue.queue_for_users(tx, [username], "project_affected", lines, now, about=about)
         tx.put(ProjectDigest(username=username, sent_at=now))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from cluster import View
 from hexhub.domain.accounts import permissions
 from hexhub.errors import OauthRefused
 from hexhub.schema import Permission, Publisher
@@ -11,7 +12,7 @@ from hexhub.schema import Permission, Publisher
 _SCOPE = re.compile(r"repository:([\w.-]{1,255})|package:([\w.-]{1,255}/\w{1,255})", re.ASCII)
 
 
-def parse(scope: object) -> Permission:
+def parse(view: View, scope: object) -> Permission:
     """Convert a scope to the one permission that the job's key gets. Raises OauthRefused."""
     match = _SCOPE.fullmatch(scope) if isinstance(scope, str) else None
     if match is None:
@@ -19,7 +20,8 @@ def parse(scope: object) -> Permission:
             "invalid_scope", "scope must be repository:ORGANIZATION or package:REPOSITORY/NAME"
         )
     if match[1]:
-        return Permission(domain="repository", resource=match[1])
+        repository = permissions.governing_repository(view, match[1])
+        return Permission(domain="repository", resource=repository)
     return Permission(domain=permissions.PUBLISH, resource=match[2])
 
 

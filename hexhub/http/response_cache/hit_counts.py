@@ -28,8 +28,8 @@ def count(hub: Hub, hits: Mapping[CounterKey, int]) -> None:
         match what:
             case ("download", repository, package, version):
                 hub.counters.downloads(repository, package, version, hub.now(), times)
-            case ("mirrored", path, state) if hub.mirror is not None:
-                hub.mirror.count_hits(path, state, times)
+            case ("mirrored", path, state):
+                hub.upstreams.count_hits(path, state, times)
 
 
 def create_counter(hub: Hub, tallies: RequestStats) -> Callable[[CounterKey], None]:
@@ -37,8 +37,8 @@ def create_counter(hub: Hub, tallies: RequestStats) -> Callable[[CounterKey], No
     hub.counters.sources.append(lambda: count(hub, tallies.take_hits()))
 
     def one(what: CounterKey) -> None:
-        if what[0] == "mirrored" and hub.mirror is not None:
-            hub.mirror.count_hits(what[1], what[2], 1)
+        if what[0] == "mirrored":
+            hub.upstreams.count_hits(what[1], what[2], 1)
         else:
             tallies.hit(what)
 

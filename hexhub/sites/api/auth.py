@@ -37,6 +37,9 @@ async def test(call: Call) -> StreamResponse:
     resource = str(resource) if resource not in (None, "") else None
     if domain == "package" and resource and "/" not in resource:
         resource = f"{PUBLIC}/{resource}"
+    if domain == "repository" and resource:
+        with call.hub.store.view() as view:
+            resource = permissions.governing_repository(view, resource)
     if call.actor.credential is None or not permissions.allows(call.actor, domain, resource):
         raise Unauthenticated(permissions.NOT_AUTHORIZED)
     with call.hub.store.view() as view:

@@ -42,6 +42,7 @@ from hexhub.sites.operator import (
     storage,
     tables,
     trusted_publishing,
+    upstreams,
     webhooks,
 )
 
@@ -81,6 +82,7 @@ SUBJECTS = (
     sso,
     storage,
     tables,
+    upstreams,
 )
 
 

@@ -21,7 +21,7 @@ from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Hook, Identity, TwoFactor
+from hexhub.schema import Hook, Identity, NamedUpstream, TwoFactor
 from hexhub.sites.operator.pipeline import (
     LOCAL,
     READ,
@@ -159,6 +159,9 @@ def _describe(row: Record) -> dict[str, str]:
         case Hook():
             name = f"webhook {row.id} of {row.organization or 'the hub'}"
             fix = "remove the webhook and add it again"
+        case NamedUpstream():
+            name = f"key of the upstream {row.name}"
+            fix = f"hexhub upstream set {row.name} --key-file FILE"
         case _:
             name, fix = "staged configuration", "apply the configuration file again"
     return {"name": name, "fix": fix}

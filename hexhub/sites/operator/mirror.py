@@ -18,7 +18,7 @@ from hexhub.http import blobs, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.mirror import Mirror
-from hexhub.schema import CachedFile
+from hexhub.schema import PUBLIC, CachedFile
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import (
     READ,
@@ -27,12 +27,18 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
+from hexhub.sites.shared import upstreams
 
 routes = Routes(operator_pipeline)
 
+UPSTREAM = {"upstream": str | None}
+"""The query parameter that selects a named upstream."""
+
 
 def require_mirror(call: Call) -> Mirror:
-    """Return the mirror. Raises Invalid if it is disabled."""
+    """Return the mirror that `upstream` names, or the public one. Raises Invalid, NotFound."""
+    if (name := call.query.get("upstream") or PUBLIC) != PUBLIC:
+        return upstreams.require(call.hub, name).mirror
     if call.hub.mirror is None:
         raise Invalid({"upstream": "the mirror is disabled: UPSTREAM_ENABLED is false"})
     return call.hub.mirror
@@ -57,7 +63,7 @@ def _result(path: str, status: str, why: str = "") -> dict[str, object]:
 
 
 @routes.get("/mirror/kept", allow=READ)
-@Spec(query={"package": str | None, "after": str | None}, paginated=True)
+@Spec(query={"package": str | None, "after": str | None} | UPSTREAM, paginated=True)
 async def list_cached(call: Call) -> StreamResponse:
     """Every cached file, or those of one package."""
     mirror = require_mirror(call)
@@ -75,7 +81,7 @@ def _belongs_to_package(row: CachedFile, name: str) -> bool:
 
 
 @routes.get("/mirror/bytes", allow=WRITE)
-@Spec(query={"path": str}, produces="application/octet-stream")
+@Spec(query={"path": str} | UPSTREAM, produces="application/octet-stream")
 async def read(call: Call) -> StreamResponse:
     """The bytes of a cached file."""
     path = str(call.query.get("path"))
@@ -118,7 +124,7 @@ def _find_cached(call: Call, path: str) -> CachedFile:
 
 
 @routes.post("/mirror/verify", allow=READ)
-@Spec(body={"path": str})
+@Spec(query=UPSTREAM, body={"path": str})
 async def verify(call: Call) -> StreamResponse:
     """Check the hash of one cached file, and the signature of a registry resource."""
     mirror, path = require_mirror(call), str(call.body.get("path"))
@@ -141,6 +147,7 @@ async def verify(call: Call) -> StreamResponse:
 
 @routes.post("/mirror/evict", allow=WRITE)
 @Spec(
+    query=UPSTREAM,
     body={"path": str | None, "package": str | None, "quota": int | None, "dry_run": bool},
     audit=True,
 )
@@ -166,6 +173,7 @@ async def evict(call: Call) -> StreamResponse:
 
 
 @routes.get("/mirror/stats", allow=READ)
+@Spec(query=UPSTREAM)
 async def stats(call: Call) -> StreamResponse:
     """Return the cache size, request counts and upstream status."""
     return json_response(statistics(require_mirror(call)))

@@ -23,7 +23,7 @@ from hexhub.mirror import cache_export, prefetch
 from hexhub.mirror.prefetch import FileResult
 from hexhub.mirror.upstream import Fetched
 from hexhub.schema import UpstreamRemoval
-from hexhub.sites.operator.mirror import require_mirror
+from hexhub.sites.operator.mirror import UPSTREAM, require_mirror
 from hexhub.sites.operator.paging import table_response
 from hexhub.sites.operator.pipeline import (
     READ,
@@ -38,7 +38,7 @@ routes = Routes(operator_pipeline)
 
 
 @routes.post("/mirror/fetch", allow=WRITE)
-@Spec(body={"name": str, "version": str, "checksum": str | None, "docs": bool})
+@Spec(query=UPSTREAM, body={"name": str, "version": str, "checksum": str | None, "docs": bool})
 async def fetch(call: Call) -> StreamResponse:
     """Prefetch a release's registry entry, tarball and optional docs, with a result for each."""
     mirror, (name, version) = require_mirror(call), _release(call)
@@ -48,6 +48,7 @@ async def fetch(call: Call) -> StreamResponse:
 
 
 @routes.post("/mirror/lists", allow=WRITE)
+@Spec(query=UPSTREAM)
 async def fetch_lists(call: Call) -> StreamResponse:
     """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
     results = await prefetch.fetch_lists(require_mirror(call))
@@ -55,7 +56,7 @@ async def fetch_lists(call: Call) -> StreamResponse:
 
 
 @routes.post("/mirror/resolve", allow=WRITE)
-@Spec(body={"name": str, "requirement": str | None})
+@Spec(query=UPSTREAM, body={"name": str, "requirement": str | None})
 async def resolve(call: Call) -> StreamResponse:
     """Select the highest compatible versions of a package and its dependencies."""
     name, requirement = str(call.body.get("name")), str(call.body.get("requirement") or "")
@@ -67,7 +68,7 @@ async def resolve(call: Call) -> StreamResponse:
 
 
 @routes.post("/mirror/refresh", allow=WRITE)
-@Spec(body={"path": str})
+@Spec(query=UPSTREAM, body={"path": str})
 async def refresh(call: Call) -> StreamResponse:
     """Revalidate a cached file with the upstream, and report whether it is current."""
     mirror, path = require_mirror(call), str(call.body.get("path"))
@@ -78,7 +79,9 @@ async def refresh(call: Call) -> StreamResponse:
 
 @routes.post("/mirror/bring", allow=WRITE)
 @Spec(
-    query={"path": str, "at": str, "etag": str | None, "superseded": bool}, upload=True, audit=True
+    query={"path": str, "at": str, "etag": str | None, "superseded": bool} | UPSTREAM,
+    upload=True,
+    audit=True,
 )
 async def import_file(call: Call) -> StreamResponse:
     """Import a file into the cache, verifying it like an upstream download.
@@ -108,7 +111,7 @@ async def import_file(call: Call) -> StreamResponse:
 
 
 @routes.get("/mirror/removed", allow=READ)
-@Spec(query={"after": str | None}, paginated=True)
+@Spec(query={"after": str | None} | UPSTREAM, paginated=True)
 async def list_removals(call: Call) -> StreamResponse:
     """List the releases that the upstream removed, and when that was last confirmed."""
     return await table_response(
@@ -120,7 +123,7 @@ async def list_removals(call: Call) -> StreamResponse:
 
 
 @routes.post("/mirror/removed", allow=WRITE)
-@Spec(body={"name": str, "version": str, "at": str}, audit=True)
+@Spec(query=UPSTREAM, body={"name": str, "version": str, "at": str}, audit=True)
 async def import_removal(call: Call) -> StreamResponse:
     """Import a removal. A registry entry that was validated later takes precedence."""
     mirror, (name, version) = require_mirror(call), _release(call)

@@ -23,7 +23,7 @@ from hexhub.sites.shared import admin_networks
 
 LOCAL_ONLY = "This operation is not available remotely. Run the command on the node, without --hub."
 ECHOED_LENGTH_MAX = 255
-SECRET_FIELDS = frozenset({"passphrase", "password", "private_key", "secret"})
+SECRET_FIELDS = frozenset({"key", "passphrase", "password", "private_key", "secret"})
 
 
 def mount(route: Route) -> Route:

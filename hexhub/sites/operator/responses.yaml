@@ -30,6 +30,9 @@ shared:
   file_result: &file_result {path: str, status: str, why: str}
   cached_file: &cached_file {path: str, size: int, sha256: str, etag: str|null, upstream: str,
     fetched_at: time, removed_at: time|null, checked_at: time, used_at: time}
+  upstream: &upstream {name: str, url: str, org: str, hub_url: str, fingerprint: str,
+    public_key: str, has_key: bool, packages: [str], created_at: time,
+    test~: {status: str, message: str, field: str}}
   allowed_name: &allowed_name {repository: str, name: str, wins: str, created_at: time}
   network: &network {network: str, rule: str, reason: str, created_at: time}
   policy: &policy {name: str, description: str|null, visibility: str, repositories: [object]}
@@ -169,6 +172,12 @@ routes:
   GET /mirror/stats: {kept: {"*": {files: int, bytes: int}}, quota: int|null, removed_upstream: int,
     answers: {"*": int}, refused: {"*": int}, upstream: {url: str, offline: bool, key_unknown: bool,
     circuit: str, last_error: str|null, requests: {"*": int}, under_way: int}}
+  GET /upstreams: [*upstream]
+  POST /upstreams: *upstream
+  GET /upstreams/{name}: *upstream
+  PUT /upstreams/{name}: *upstream
+  DELETE /upstreams/{name}: {name: str}
+  GET /upstreams/{name}/test: *upstream
   GET /names/allowed: [*allowed_name]
   POST /names/allowed: *allowed_name
   DELETE /names/allowed/{repository}/{name}: {repository: str, name: str}

@@ -19,6 +19,7 @@ from cluster import View
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
+from hexhub.domain.operations import upstreams
 from hexhub.domain.projects import lock_repositories, project_alerts, projects
 from hexhub.domain.projects.lock_findings import (
     NO_ACCESS,
@@ -130,10 +131,23 @@ async def identify(
     except Malformed as error:
         raise BadRequest(str(error)) from None
     releases = await _with_repositories(hub, lock, repositories)
+    if lock.kind == "rebar.lock" and any(hub.upstreams):
+        releases = [await _with_upstream(hub, each, may_see) for each in releases]
     for each in from_git:
         releases.append(await projects_git.verify(hub, each, may_see))
         await asyncio.sleep(0)
     return Lock(lock.kind, tuple(releases), external)
+
+
+async def _with_upstream(
+    hub: Hub, locked: LockedRelease, may_see: Callable[[str], bool]
+) -> LockedRelease:
+    """Attribute an entry of a rebar.lock to the named upstream that has it, if any."""
+    await asyncio.sleep(0)
+    if locked.repository != PUBLIC or not upstreams.PACKAGE_NAME.fullmatch(locked.name):
+        return locked
+    name = await hub.upstreams.find_release(locked.name, locked.version, locked.checksum, may_see)
+    return replace(locked, repository=name or PUBLIC)
 
 
 async def _mark_inaccessible(
@@ -227,6 +241,8 @@ async def upload(
         for each in report.releases
         if each.not_checked not in (OTHER_REPOSITORY, NO_ACCESS)
     }
+    with hub.store.view() as view:
+        visible = {permissions.governing_repository(view, name) for name in visible}
     sees = tuple(sorted(visible - {PUBLIC, organization}))
     denied = {
         each.release.organization for each in report.releases if each.not_checked == NO_ACCESS

@@ -110,6 +110,8 @@ def _component(hub: Hub, view: View, each: LockedRelease, facts: RegistryFacts) 
         return component
     below = "/repo" if repository == PUBLIC else f"/repos/{repository}"
     base = hub.url + below if facts.own else UPSTREAM
+    if not facts.own and repository != PUBLIC:
+        base = f"{hub.url}/upstreams/{repository}"
     row = view.get(Release, repository, each.name, each.version) if facts.own else None
     built = row.provenance if row is not None else None
     needs = tuple(one.package for one in release.dependencies)
@@ -129,6 +131,10 @@ async def _licenses(hub: Hub, each: LockedRelease, facts: RegistryFacts) -> tupl
         return ()
     if facts.own and release.outer_checksum:
         return await release_licenses.of_tarball(hub.storage, release.outer_checksum)
+    if each.organization != PUBLIC:  # a named upstream has no API
+        mirror = hub.upstreams.mirror(each.organization)
+        row = mirror.copies.get(f"tarballs/{each.name}-{each.version}.tar") if mirror else None
+        return await release_licenses.of_tarball(hub.storage, row.checksum) if row else ()
     if hub.mirror is None:
         return ()
     return await release_licenses.of_upstream(hub.mirror, package, each.version)

@@ -15,21 +15,19 @@ from hexhub.schema import Delivery, Hook
 
 
 class WebhookCipher:
-    """Encrypts webhook URLs and secrets with the hub's key."""
+    """Encrypts webhook URLs and secrets, and upstream keys, with the hub's key."""
 
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
 
-    def seal(self, value: bytes) -> bytes:
+    def seal(self, value: bytes, purpose: str = webhooks.PURPOSE) -> bytes:
         """Encrypt a URL or secret."""
         nonce, hub = secrets.token_bytes(sealed.NONCE_SIZE), self._hub
-        return sealed.wrap(
-            hub.keys.sealing_key, webhooks.PURPOSE, value, nonce, hub.store.schema_number
-        )
+        return sealed.wrap(hub.keys.sealing_key, purpose, value, nonce, hub.store.schema_number)
 
-    def open(self, wrapped: bytes) -> bytes:
+    def open(self, wrapped: bytes, purpose: str = webhooks.PURPOSE) -> bytes:
         """Decrypt a URL or secret. Raises Malformed."""
-        return sealed.unwrap(self._hub.keys.sealing_key, webhooks.PURPOSE, wrapped)
+        return sealed.unwrap(self._hub.keys.sealing_key, purpose, wrapped)
 
     def make(self) -> bytes:
         """Generate a signing secret."""

@@ -38,6 +38,7 @@ from tests.support.locks import mix_lock
 from tests.support.node import PASSWORD
 from tests.support.packages import Requirement, docs_archive, tarball
 from tests.support.receiver import receiver
+from tests.support.source_registry import PEM
 
 T = TypeVar("T")
 
@@ -240,6 +241,8 @@ class RolesHub:
         allowed = {"repository": "acme", "name": "ledger", "wins": "own"}
         await self.operator("POST", "/names/allowed", allowed)
         await self.operator("POST", "/names/reserved", {"pattern": "acme_*"})
+        await self.operator("POST", "/orgs", {"name": "licensee", "admin": "hubadmin"})
+        await self.operator("POST", "/upstreams", {"name": "vendor", **self.vendor()})
         await self.operator("PUT", "/notice", {"text": "Maintenance on Sunday", "level": "warn"})
         await self.operator("POST", "/sso/groups", {"group": "staff", "right": "acme:read"})
         browser = Browser(self.hub)
@@ -247,6 +250,11 @@ class RolesHub:
         await browser.send("/admin/backups", "/admin/backups/new")
         await self._finish_jobs()
         await self.hub.hub.store.transact(_add_unfinished_work, self.hub.hub.now())
+
+    def vendor(self) -> dict[str, str]:
+        """The settings of an upstream. Its URL is the webhook receiver's, which is no registry."""
+        given = {"url": self.receiver_url, "org": "licensee", "public_key": PEM.decode()}
+        return given | {"skip_test": "on"}
 
     def next_month(self) -> str:
         return (self.hub.hub.now() + timedelta(days=30)).date().isoformat()

@@ -2,7 +2,7 @@
 
 import hashlib
 import tarfile
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import timedelta
 from types import SimpleNamespace
 
@@ -11,12 +11,12 @@ import pytest
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import BadUpstreamResponse, NotFound
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats import registry as wire
 from hexhub.mirror.fetch_coordinator import FetchCoordinator
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.release_status import State
-from hexhub.mirror.upstream import Upstream
 from hexhub.schema import CachedFile, CachedFileUse
+from hexhub.sites.shared import upstreams
 from hexhub.sites.web.admin import mirror_cache
 from tests.hexhub import faults, hubs
 from tests.hexhub.cli.commands import Node, operated
@@ -64,30 +64,21 @@ async def both(tmp_path, upstream_keys):
         assert (await author.publish(VENDOR_BODY, repository="acme")).status == 201
         hub = node.hub.hub
         public = hub.mirror
-        settings = replace(
-            public.upstream.settings,
-            name="acme",
-            urls=public.upstream.settings.urls | {"repo": f"{upstream.url}/repos/acme"},
-            auth_key=author.authorization,
+        await node.hub.organization("team", await node.hub.user("mara"))
+        request = upstreams.Request(
+            url=f"{upstream.url}/repos/acme",
+            organization="team",
+            public_key=upstream_keys[1].read_text(),
+            key=author.authorization,
         )
-        vendor = Mirror(
-            Upstream(settings, hub.files.spool, hub.now),
-            hub.store,
-            hub.storage,
-            hub.files.small_blobs,
-            signing_key.load_public_key(upstream_keys[1].read_bytes()),
-            hub.now,
-            active_rules=public.active_rules,
-        )
-        try:
-            for mirror in (public, vendor):
-                await mirror.tarball("pine", "1.0.0")
-                await mirror.verified.lists(timedelta())
-            mirrors = Mirrors(node, upstream, public, vendor)
-            await mirrors.flush()
-            yield mirrors
-        finally:
-            await vendor.close()
+        await upstreams.add(hub, OPERATOR, "acme", request)
+        vendor = hub.upstreams.mirror("acme")
+        for mirror in (public, vendor):
+            await mirror.tarball("pine", "1.0.0")
+            await mirror.verified.lists(timedelta())
+        mirrors = Mirrors(node, upstream, public, vendor)
+        await mirrors.flush()
+        yield mirrors
 
 
 async def test_each_mirror_has_its_own_rows_and_the_public_keys_are_plain_paths(both):

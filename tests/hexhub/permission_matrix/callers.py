@@ -21,7 +21,9 @@ from aiohttp import ClientSession
 from hexhub.local import control_socket
 from tests.hexhub.grants import DEVICE, MIX
 from tests.hexhub.packages import docs, package
+from tests.ports import free_port
 from tests.support.issuer import issuing
+from tests.support.source_registry import PEM
 
 PASSWORD = "correct horse battery"
 ROLES = ("read", "write", "admin")
@@ -180,6 +182,8 @@ class World:
         owner = await self.boss("PUT", "/api/repos/acme/packages/sec/owners/boss", {})
         assert owner.status == 204
         await self.policy()
+        vendor = {"url": f"http://127.0.0.1:{free_port()}", "public_key": PEM.decode()}
+        await operator("POST", "/upstreams", name="vendor", org="acme", skip_test=True, **vendor)
         for owner in (*PEOPLE, *OTHERS, "acme"):
             await self.key(owner, "api:read", name="spare")
         await self._clients()

@@ -418,11 +418,19 @@ def _repository(who: Rule, name: str) -> dict[str, Ask]:
     }
 
 
+def _of_vendor(routes: Mapping[str, Ask]) -> dict[str, Ask]:
+    """The vendor is unreachable, so a caller who is let in gets 503."""
+    path = {"repository": "vendor", "name": "paid"}
+    return {route: replace(each, path={**each.path, **path}) for route, each in routes.items()}
+
+
 REPOSITORY = (
     _repository(everybody, "pub")
     | _below("/repos/{repository}", _repository(fetches, "sec"))
+    | _below("/upstreams/{repository}", _of_vendor(_repository(fetches, "sec")))
     | {
         "GET /repos/{repository}/policies/{policy}": ask(fetches),
+        "GET /upstreams/{repository}/public_key": ask(fetches, path={"repository": "vendor"}),
         "GET /git/{repository}/{name}/info/refs": ask(fetches, query="?service=git-upload-pack"),
         "POST /git/{repository}/{name}/git-upload-pack": ask(fetches, data=b"0000"),
         "POST /git/{repository}/{name}/git-receive-pack": ask(no_one),
@@ -731,5 +739,11 @@ ADMINISTRATION = {
     "GET /upstream": ask(OPERATOR, found=False),
     "POST /upstream": ask(OPERATOR, found=False),
     "POST /upstream/test": ask(OPERATOR, found=False),
+    "GET /vendors": ask(OPERATOR),
+    "POST /vendors": ask(OPERATOR),
+    "GET /vendors/{name}": ask(OPERATOR, path={"name": "vendor"}),
+    "POST /vendors/{name}": ask(OPERATOR, path={"name": "vendor"}),
+    "POST /vendors/{name}/test": ask(OPERATOR, path={"name": "vendor"}),
+    "POST /vendors/{name}/remove": ask(OPERATOR, found=False),
 }
 PAGES |= _below("/admin", ADMINISTRATION)

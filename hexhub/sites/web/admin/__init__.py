@@ -23,6 +23,7 @@ from hexhub.sites.web.admin import (
     upstream,
     usage,
     user_access,
+    vendors,
     webhooks,
 )
 
@@ -46,5 +47,6 @@ def routes(metrics: Metrics) -> Iterator[Route]:
         secrets,
         upstream,
         user_access,
+        vendors,
     ):
         yield from subject.routes.under("/admin")

@@ -48,6 +48,7 @@ SECTIONS = (
         "Upstream",
         (
             ("/admin/upstream", "Upstream"),
+            ("/admin/vendors", "Vendor repositories"),
             ("/admin/kept", "Cached packages"),
             ("/admin/rules", "Rules"),
         ),
@@ -78,6 +79,7 @@ HELP_TOPICS = {
     "/admin/names": "mirror#dependency-confusion-protection",
     "/admin/secrets": "secret-scanning",
     "/admin/upstream": "mirror",
+    "/admin/vendors": "vendor-repositories",
     "/admin/kept": "mirror#disk-space",
     "/admin/rules": "package-rules",
     "/admin/storage": "operations/storage",

@@ -51,7 +51,7 @@ def _page(
     trials: list[upstream_check.CheckResult] | None = None,
 ) -> Response:
     hub = call.hub
-    if hub.mirror is None or hub.registry.settings_override is None:
+    if hub.mirror is None:
         return pipeline.page("upstream.html", upstream=None)
     with hub.store.view() as view:
         current = mirror_settings.current(view)
@@ -84,7 +84,7 @@ def _page(
 
 def state(hub: Hub) -> dict[str, Any] | None:
     """Return the upstream status on this node, or None if mirroring is disabled."""
-    if hub.mirror is None or hub.registry.settings_override is None:
+    if hub.mirror is None:
         return None
     upstream = hub.mirror.upstream
     circuit = upstream.circuit

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from hexhub import snippets
+from hexhub.domain.operations import upstreams
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC
+from hexhub.schema import PUBLIC, NamedUpstream
 from hexhub.snippets import Target
 
 TRUSTED_NOTE = (
@@ -21,6 +22,9 @@ ORGANIZATION_TAB = "mix (organization:)"
 REPO_ONLY_NOTE = (
     f"For organization: dependencies, fetch with the commands under {ORGANIZATION_TAB}, "
     "or Hex requests them from hex.pm."
+)
+UPSTREAM_NOTE = (
+    "Use your API key for this hub, not the vendor's. mix.exs and mix.lock stay the same."
 )
 MCP_NOTE = "Use an API key with the mcp permission, which can only read packages and documentation."
 
@@ -189,6 +193,20 @@ def tools(target: Target, gleam_entries: str | None = None) -> dict[str, list[St
         "Renovate": [step("renovate", "Add the registry", _renovate_note(target))],
         "Dependabot": [step("dependabot", "Add the registry", secret_note)],
     }
+
+
+def upstream_steps(target: Target, rows: list[NamedUpstream]) -> list[Step]:
+    """Return the commands that fetch from each named upstream of the target's organization."""
+    steps = []
+    for row in rows:
+        own = replace(target, repository=row.name)
+        if upstreams.is_organization(row):
+            title = f'Fetch dependencies with organization: "{row.name}"'
+            steps.append(Step(title, snippets.render("organization-fetch", own), SIGN_IN_NOTE))
+        own = replace(own, fingerprint=upstreams.fingerprint(row))
+        title = f'Fetch dependencies with repo: "{row.name}"'
+        steps.append(Step(title, snippets.render("mix-upstream", own), UPSTREAM_NOTE))
+    return steps
 
 
 def _rebar3_url_note(target: Target) -> str:

@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.auth import keys
+from hexhub.domain.operations import upstreams
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats import key_presets
 from hexhub.http.call import Call
@@ -152,17 +153,22 @@ async def _page(
     with hub.store.view() as view:
         members = view.find(Membership, "user", call.actor.name) if call.actor.name else ()
         found = [member.organization for member in islice(members, CHOICES_MAX + 1)]
+        mirrored = upstreams.of_organization(view, repository)
     choices = found[:CHOICES_MAX]
     if repository not in (PUBLIC, *choices):
         choices.append(repository)
     entries = await git_releases.gleam_dependencies(call, release) if release else None
+    target = _target(hub, repository, made)
+    tools = setup_snippets.tools(target, entries)
+    if mirrored:
+        tools["Vendor repositories"] = setup_snippets.upstream_steps(target, mirrored)
     return pages.page(
         "guides/setup.html",
         status=422 if errors else 200,
         repository=repository,
         repositories=choices,
         more=len(found) > CHOICES_MAX,
-        tools=setup_snippets.tools(_target(hub, repository, made), entries).items(),
+        tools=tools.items(),
         release=release,
         presets=api_key_forms.preset_options(_presets(hub, repository)),
         errors=errors,

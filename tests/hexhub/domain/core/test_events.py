@@ -140,6 +140,7 @@ NOT_CHANGES = {
     "cascade.delete_children": "a part of a change",
     "releases.FreePublicName": "follows from a change",
     "removals.RemovePackage": "follows from a change",
+    "upstreams.RemoveUpstream": "follows from a change",
     "retention_runs.start": "each expired release has a record",
     "mail_queue.delete_old": "old rows",
     "short_urls.delete_excess": "old rows",

@@ -344,11 +344,14 @@ topics:
     cache hex.pm, proxy, upstream, HEX_MIRROR, HEX_CDN, hex.pm outage, air gap, offline, prefetch,
     dependency confusion, reserve names, merged repository, evict cache, clear cache, cache size,
     firewall, export bundle, mix local.hex, Elixir and OTP builds, setup-beam, fork, disable mirror,
-    custom upstream, lock file, public packages, another registry, chain, multiple upstreams,
-    third-party repository, Oban Pro, paid packages, full mirror, removed from hex.pm, left-pad,
+    custom upstream, lock file, public packages, another registry, chain,
+    full mirror, removed from hex.pm, left-pad,
     patched package, faster builds, without internet, bandwidth, verify upstream packages,
     purge cache, install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
     mirror all of hex.pm, asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
+  vendor-repositories: >-
+    Oban Pro, paid packages, commercial packages, third-party repository, multiple upstreams,
+    second upstream, license key, expired license, mirror a hex.pm organization
   mirror-freshness: >-
     cache expiry, cache lifetime, TTL, stale cache, refresh, sync interval,
     new hex.pm release not showing, delay, how often, how long, outdated, upstream outage,

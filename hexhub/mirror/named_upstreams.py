@@ -1,0 +1,273 @@
+"""Keeps one `Mirror` open for each named upstream, and replaces it when the upstream changes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import TYPE_CHECKING, Protocol
+
+from cluster import Change
+from hexhub import outbound
+from hexhub.domain.core import encryption
+from hexhub.domain.operations import cached_files, upstreams
+from hexhub.errors import HubError, NotFound
+from hexhub.formats import signing_key
+from hexhub.mirror import repository_check
+from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.settings_override import SettingsOverride
+from hexhub.mirror.upstream import Upstream, UpstreamSettings
+from hexhub.mirror.verified_files import checksum_of
+from hexhub.schema import PUBLIC, NamedUpstream
+from hexhub.task_runner import Task, TaskRunner
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
+
+    from cluster import Store
+
+RETIRED_FOR_S = 60.0
+"""How long a replaced mirror stays open for the requests that are still using it."""
+RECONCILE_EVERY_S = 60.0
+
+
+@dataclass(slots=True)
+class OpenUpstream:
+    """A named upstream on this node."""
+
+    row: NamedUpstream
+    key: str | None = field(repr=False)
+    """The vendor's key; None if there is none, or if it cannot be decrypted."""
+    mirror: Mirror
+
+
+class Services(Protocol):
+    """Builds clients and mirrors that are connected to the node's storage and cluster."""
+
+    def open_upstream(self, settings: UpstreamSettings) -> Upstream:
+        """Create an HTTP client."""
+
+    def open_mirror(self, settings: UpstreamSettings, public_key: RSAPublicKey) -> Mirror:
+        """Create a mirror."""
+
+
+class NamedUpstreams:
+    def __init__(
+        self,
+        store: Store,
+        sealing_key: bytes,
+        defaults: SettingsOverride,
+        services: Services,
+        public: Mirror | None,
+    ) -> None:
+        self._store = store
+        self._sealing_key = sealing_key
+        self._defaults = defaults
+        self._services = services
+        self._public = public
+        self._open: dict[str, OpenUpstream] = {}
+        self._retired: dict[Mirror, asyncio.Task[None]] = {}
+        self._closing = asyncio.Event()
+        self._changed = asyncio.Event()
+        if public is not None:
+            public.names.is_known_elsewhere = partial(self._is_known_elsewhere, PUBLIC)
+        self._unsubscribe = store.subscribe(self._on_change)
+        self._reconcile()
+
+    def __iter__(self) -> Iterator[OpenUpstream]:
+        return iter(list(self._open.values()))
+
+    def get(self, name: str) -> OpenUpstream | None:
+        """Return a named upstream as the tables have it now, or None."""
+        if name == PUBLIC or not upstreams.NAME.fullmatch(name):
+            return None
+        with self._store.view() as view:
+            row = view.get(NamedUpstream, name)
+        found = self._open.get(name)
+        if row != (found.row if found else None):  # the notification is still queued
+            self._reconcile()
+        return self._open.get(name)
+
+    def mirror(self, name: str) -> Mirror | None:
+        """Return the mirror of a named upstream, or of the public repository."""
+        if name == PUBLIC:
+            return self._public
+        found = self.get(name)
+        return found.mirror if found else None
+
+    def connect(self, name: str, url: str, key: str | None) -> Upstream:
+        """Return a separate client for a test, which reports the first failure. Close it."""
+        settings = replace(self._settings_for(name, url, key), retry_attempts=0)
+        return self._services.open_upstream(settings)
+
+    def _settings_for(self, name: str, url: str, key: str | None) -> UpstreamSettings:
+        return replace(
+            self._defaults.effective,
+            name=name,
+            urls={"repo": url, "api": url, "builds": url},
+            auth_key=key,
+            key_unknown=False,
+            allowed=outbound.is_not_link_local,
+        )
+
+    async def find_release(
+        self, name: str, version: str, checksum: str | None, may_see: Callable[[str], bool]
+    ) -> str | None:
+        """Return the upstream of a release in a rebar.lock, which names no repository.
+
+        Only upstreams that are known to have the package are queried.
+        """
+        for each in self:
+            if not may_see(each.row.organization) or not await _has_package(each, name):
+                continue
+            package = None
+            with suppress(HubError):
+                package = (await each.mirror.package(name, trust_lists=True))[1]
+            signed = checksum_of(package, version)
+            if signed is not None and checksum in (None, signed.hex()):
+                return each.row.name
+        return None
+
+    async def _is_known_elsewhere(self, upstream: str, name: str) -> bool:
+        return any([await _has_package(each, name) for each in self if each.row.name != upstream])
+
+    def _on_change(self, change: Change) -> None:
+        if change.keys is None or any(record is NamedUpstream for record, _ in change.keys):
+            self._reconcile()
+
+    def _reconcile(self) -> None:
+        if self._closing.is_set():
+            return
+        with self._store.view() as view:
+            rows = {row.name: row for row in view.scan(NamedUpstream)}
+        for name in self._open.keys() - rows.keys():
+            self._retire(self._open.pop(name))
+        for name, row in rows.items():
+            old = self._open.get(name)
+            key = self._decrypt(row, old)
+            if old is not None and _identity(old.row, old.key) == _identity(row, key):
+                old.row = row
+            else:
+                if old is not None:
+                    self._retire(old)
+                self._open[name] = self._start(row, key)
+            self._open[name].mirror.names.declared = frozenset(row.packages)
+        self._changed.set()
+
+    def _decrypt(self, row: NamedUpstream, old: OpenUpstream | None) -> str | None:
+        if row.auth_key is None:
+            return None
+        plain = encryption.decrypt(self._sealing_key, upstreams.PURPOSE, row.auth_key)
+        if plain is not None:
+            return plain.decode()
+        # A root secret rotation re-encrypts the key before this node restarts with the new secret.
+        return old.key if old is not None and old.row.url == row.url else None
+
+    def _start(self, row: NamedUpstream, key: str | None) -> OpenUpstream:
+        public_key = signing_key.load_public_key(row.public_key.encode())
+        mirror = self._services.open_mirror(self._settings_for(row.name, row.url, key), public_key)
+        mirror.names.is_known_elsewhere = partial(self._is_known_elsewhere, row.name)
+        mirror.may_evict = partial(self._can_download, row.name)
+        self._defaults.attach(mirror)
+        return OpenUpstream(row, key, mirror)
+
+    async def check(self, row: NamedUpstream, key: str | None) -> repository_check.Outcome:
+        """Test stored or proposed settings, bypassing the cache and the circuit breaker."""
+        packages, found = dict.fromkeys(row.packages), self.get(row.name)
+        if found is not None:  # packages that were downloaded are covered by the license
+            async for rows in found.mirror.copies.batches("tarballs/"):
+                files = (each.path.removeprefix("tarballs/") for each in rows)
+                packages |= dict.fromkeys(file.partition("-")[0] for file in files)
+        public_key = signing_key.load_public_key(row.public_key.encode())
+        async with self.connect(row.name, row.url, key) as upstream:
+            return await repository_check.run(upstream, public_key, list(packages))
+
+    async def _can_download(self, name: str) -> bool:
+        found = self.get(name)
+        return found is not None and (await self.check(found.row, found.key)).status == "ok"
+
+    def _retire(self, old: OpenUpstream) -> None:
+        mirror = old.mirror
+        self._defaults.detach(mirror)
+
+        async def close_later() -> None:
+            if mirror.mirrored.coordinator is not None:
+                await mirror.mirrored.coordinator.close()  # peers reconnect to the successor
+            with suppress(TimeoutError):
+                async with asyncio.timeout(RETIRED_FOR_S):
+                    await self._closing.wait()
+            try:
+                await mirror.close()
+            finally:
+                del self._retired[mirror]
+
+        self._retired[mirror] = asyncio.get_running_loop().create_task(close_later())
+
+    def task(self, runner: TaskRunner) -> Task:
+        """Return the task that starts and stops the background tasks of each upstream."""
+        running: dict[Mirror, AsyncExitStack] = {}
+
+        async def step() -> None:
+            current = [each.mirror for each in self]
+            for mirror in running.keys() - current:
+                await running.pop(mirror).aclose()
+            for mirror in current:
+                if mirror not in running:
+                    stack = running[mirror] = AsyncExitStack()
+                    await stack.enter_async_context(runner.temporarily(mirror.tasks()))
+
+        @asynccontextmanager
+        async def stopping() -> AsyncIterator[None]:
+            try:
+                yield
+            finally:
+                while running:
+                    await running.popitem()[1].aclose()
+
+        return Task(
+            "named_upstreams",
+            step,
+            RECONCILE_EVERY_S,
+            initial_delay_s=0,
+            wake=self._changed,
+            resources=stopping,
+        )
+
+    async def repair(self, key: str) -> None:
+        """Download a cached file of any upstream again. Raises NotFound."""
+        mirror = self.mirror(cached_files.split_key(key)[0])
+        if mirror is None:
+            raise NotFound
+        await mirror.repair(key)
+
+    def count_hits(self, key: str, state: str, times: int) -> None:
+        """Count the responses that the response cache sent for a file of any upstream."""
+        found = self._open.get(cached_files.split_key(key)[0])
+        if (mirror := found.mirror if found else self._public) is not None:
+            mirror.count_hits(key, state, times)
+
+    async def close(self) -> None:
+        """Close the mirrors of all named upstreams."""
+        self._unsubscribe()
+        self._closing.set()
+        while self._open:
+            self._retire(self._open.popitem()[1])
+        await asyncio.gather(*self._retired.values())
+
+
+def _identity(row: NamedUpstream, key: str | None) -> tuple[object, ...]:
+    """The values that a `Mirror` is built with."""
+    return row.url, row.public_key, row.created_at, key
+
+
+async def _has_package(upstream: OpenUpstream, name: str) -> bool:
+    """Whether an upstream is known to have a package, without a request."""
+    mirror = upstream.mirror
+    if name in upstream.row.packages or mirror.copies.get(f"packages/{name}") is not None:
+        return True
+    names = mirror.copies.get("names")
+    with suppress(HubError):
+        return names is not None and name in await mirror.verified.read_list(names)
+    return False

@@ -1,0 +1,115 @@
+"""Builds a node's mirrors: that of the public upstream, and one for each named upstream."""
+
+from __future__ import annotations
+
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+
+import structlog
+
+from cluster import Node
+from hexhub import __version__
+from hexhub.config import Config
+from hexhub.derived.active_rules import ActiveRules
+from hexhub.derived.change_counters import UPSTREAM_LISTS
+from hexhub.derived.invalidation import TopicCounters
+from hexhub.mirror import verification
+from hexhub.mirror.fetch_coordinator import FetchCoordinator
+from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.named_upstreams import NamedUpstreams
+from hexhub.mirror.settings_override import SettingsOverride
+from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
+from hexhub.storage import Storage
+from hexhub.storage.memory import SmallBlobs
+from hexhub.storage.spool import Spool
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MirrorServices:
+    """The services that all mirrors of a node share."""
+
+    node: Node
+    storage: Storage
+    small_blobs: SmallBlobs
+    spool: Spool
+    active_rules: ActiveRules
+    topics: TopicCounters
+
+    def open_upstream(self, settings: UpstreamSettings) -> Upstream:
+        """Create an upstream's HTTP client."""
+        return Upstream(settings, self.spool, self.active_rules.now)
+
+    def open_mirror(self, settings: UpstreamSettings, public_key: RSAPublicKey) -> Mirror:
+        """Create a mirror without sending a request, with fetch deduplication in a cluster."""
+        node, now = self.node, self.active_rules.now
+        mirror = Mirror(
+            self.open_upstream(settings),
+            node.store,
+            self.storage,
+            self.small_blobs,
+            public_key,
+            now,
+            active_rules=self.active_rules,
+        )
+        mirror.copies.on_change = self.topics.file_changed
+        if node.clustered:
+            mirror.mirrored.coordinator = FetchCoordinator(
+                node.streams, node.settings.name, node.members, mirror.fetch_for_peer, settings.name
+            )
+        return mirror
+
+
+def open_mirrors(
+    stack: AsyncExitStack, config: Config, services: MirrorServices, sealing_key: bytes
+) -> tuple[SettingsOverride, Mirror | None, NamedUpstreams]:
+    """Return the shared settings, the public mirror unless it is disabled, and the others."""
+    store, settings = services.node.store, upstream_settings(config)
+    override, public = SettingsOverride(store, settings, config.mirror_quota), None
+    if config.upstream_enabled:
+        _warn_about_settings(config)
+        key = verification.public_key(config.upstream_public_key_file)
+        public = services.open_mirror(settings, key)
+        stack.push_async_callback(public.close)
+        public.poller.on_confirmed = partial(services.topics.counters.set_time, UPSTREAM_LISTS)
+        override.attach(public)
+    named = NamedUpstreams(store, sealing_key, override, services, public)
+    stack.push_async_callback(named.close)
+    return override, public, named
+
+
+def upstream_settings(config: Config) -> UpstreamSettings:
+    """Return the public upstream's settings. The other upstreams share its limits."""
+    auth_key = config.upstream_auth_key
+    return UpstreamSettings(
+        urls={
+            "repo": config.upstream_repo_url,
+            "api": config.upstream_api_url,
+            "builds": config.upstream_builds_url,
+        },
+        timeout_s=config.upstream_timeout / 1000,
+        wait_s=config.upstream_wait / 1000,
+        retry_attempts=config.upstream_retry_attempts,
+        retry_delay_s=config.upstream_retry_delay / 1000,
+        connections=config.upstream_connections,
+        polling=config.upstream_polling,
+        ca_file=config.upstream_ca_file,
+        offline=config.offline,
+        key_unknown=config.upstream_key_unknown,
+        auth_key=auth_key.reveal() if auth_key else None,
+        user_agent=f"HexHub/{__version__} (caching mirror)",
+    )
+
+
+def _warn_about_settings(config: Config) -> None:
+    if config.upstream_key_unknown:
+        structlog.get_logger().warning(KEY_UNKNOWN, upstream=config.upstream_url, do=KEY_COMMAND)
+    if config.upstream_auth_key and config.upstream_repo_url.startswith("http:"):
+        structlog.get_logger().warning(
+            "UPSTREAM_AUTH_KEY is sent unencrypted; use an HTTPS upstream",
+            upstream=config.upstream_repo_url,
+        )

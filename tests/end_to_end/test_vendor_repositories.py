@@ -1,0 +1,123 @@
+"""Real mix installs public, private, vendor and hex.pm organization packages through a cluster."""
+
+from contextlib import ExitStack
+
+import pytest
+
+from hexhub.formats import signing_key
+from hexhub.snippets import Target, render
+from tests.end_to_end import balancers, hex_clients
+from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.test_mirror import mirroring
+from tests.support import members
+from tests.support.node import RunningNode
+from tests.support.packages import Requirement, mix_project, tarball
+from tests.support.source_registry import PEM, Registry
+
+pytestmark = [pytest.mark.release, pytest.mark.mix]
+
+DEPENDENCIES = (
+    '[{:oban_pro, "~> 1.0", repo: "oban"}, {:billing, "~> 1.0", organization: "globex"},'
+    ' {:core, "~> 1.0", organization: "acme"}]'
+)
+
+
+def package(name, **needs):
+    return tarball(name, "1.0.0", mix_project(name, "1.0.0"), requirements=needs)
+
+
+def registries():
+    """hex.pm with two organizations, and a vendor with its own key and no lists."""
+    hexpm, vendor = Registry("hexpm"), Registry("oban", key=signing_key.generate())
+    hexpm.add(package("jason"))
+    for name, release in (("globex", "billing"), ("acme", "core")):
+        organization = Registry(name, f"/repos/{name}")
+        organization.add(package(release))
+        hexpm.files |= organization.build().files
+    vendor.add(package("oban_pro", jason=Requirement("~> 1.0", repository="hexpm")))
+    vendor.secret = "license"
+    del vendor.build().files["/names"], vendor.files["/versions"]
+    return hexpm.build(), vendor
+
+
+def prepare(node):
+    """Create acme with its package, and return an organization key."""
+    node.create_user("mara")
+    node.create_organization("acme", "mara")
+    node.must_publish(package("core"), node.create_key("mara", "api"), "acme")
+    permissions = [{"domain": "repository", "resource": "acme"}]
+    return node.operator("POST", "/keys", name="ci", org="acme", permissions=permissions)["secret"]
+
+
+def install(folder, project, client, url, node, key, vendor):
+    """Follow the manual on a new machine. The lock file must stay as it is."""
+    mix, lock = Mix(folder, hex_clients.require(client).environment), project / "mix.lock"
+    before, hub = lock.read_bytes(), node.fingerprint()
+    commands = [
+        render("mix-upstream", Target(url, "oban", vendor.fingerprint, read_key=key)),
+        render("organization-fetch", Target(url, "acme", hub, read_key=key)).removesuffix(
+            " &&\nmix deps.get"
+        ),
+        f"mix hex.organization auth globex --key {key}",
+        "rm -rf deps",
+        "mix deps.get --check-locked",
+    ]
+    mix.shell(project, "\n".join(commands))
+    assert lock.read_bytes() == before
+    assert {each.name for each in (project / "deps").iterdir()} == {
+        "oban_pro",
+        "jason",
+        "billing",
+        "core",
+    }
+
+
+def test_original_lock_file_installs_with_the_vendor_up_down_and_behind_an_air_gap(tmp_path):
+    hexpm, vendor = registries()
+    project = write_project(tmp_path, "shop", "1.0.0", DEPENDENCIES)
+    for name, content in (("hexpm.pem", PEM), ("oban.pem", vendor.files["/public_key"])):
+        (tmp_path / name).write_bytes(content)
+    with ExitStack() as stack:
+        origins = stack.enter_context(ExitStack())
+        hexpm_url, url = (origins.enter_context(each.serve()) for each in (hexpm, vendor))
+        Mix(tmp_path / "direct", hex_clients.require("oldest").environment).shell(
+            project,
+            f"mix hex.repo set hexpm --url {hexpm_url} --public-key {tmp_path}/hexpm.pem\n"
+            f"mix hex.repo add oban {url} --public-key {tmp_path}/oban.pem --auth-key license\n"
+            "mix deps.get",
+        )
+        settings = mirroring(hexpm_url, tmp_path / "hexpm.pem")
+        (tmp_path / "cluster").mkdir()
+        cluster = members.start(tmp_path / "cluster", 3, **settings)
+        stack.callback(cluster.stop)
+        cluster.wait_until_healthy()
+        first = cluster.nodes[0]
+        key = prepare(first)
+        oban = ("upstream", "add", "oban", url, "--org", "acme", "--package", "oban_pro")
+        globex = ("upstream", "add", "globex", f"{hexpm_url}/repos/globex", "--org", "acme")
+        first.command(
+            *oban, "--fingerprint", vendor.fingerprint, "--key-file", "-", stdin="license"
+        )
+        first.command(*globex, "--fingerprint", hexpm.fingerprint)
+        balancer = stack.enter_context(
+            balancers.in_front_of("haproxy", cluster.nodes, tmp_path / "lb")
+        )
+        hub = f"http://127.0.0.1:{balancer.port}"
+        install(tmp_path / "online", project, "current", hub, first, key, vendor)
+        assert hexpm.count("oban_pro") == hexpm.requests["/packages/billing"] == 0
+
+        export = str(tmp_path / "mirror.tar")
+        first.command("mirror", "add", "--lock", str(project / "mix.lock"))
+        first.command("mirror", "export", export, "--upstream", "oban", "--upstream", "globex")
+        origins.close()
+        install(tmp_path / "outage", project, "oldest", hub, first, key, vendor)
+
+        (tmp_path / "inside").mkdir()
+        inside = RunningNode(tmp_path / "inside", settings | {"OFFLINE": "true"})
+        stack.callback(inside.stop)
+        key = prepare(inside)
+        inside.command(*oban, "--public-key", str(tmp_path / "oban.pem"))
+        inside.command(*globex, "--public-key", str(tmp_path / "hexpm.pem"))
+        inside.command("mirror", "import", export)
+        install(tmp_path / "gap", project, "current", inside.url, inside, key, vendor)
+        assert not any("Traceback" in node.log_text() for node in (*cluster, inside))

@@ -1,0 +1,174 @@
+"""`hexhub upstream`, and prefetch, export, import and hub.yaml for vendor repositories."""
+
+import asyncio
+import json
+import tarfile
+
+import pytest
+
+from hexhub.cli.node import Options
+from hexhub.cli.upstream import check_upstreams
+from hexhub.domain.core import cluster_version
+from tests.hexhub.mirror.test_named_upstreams import MIX_LOCK, REBAR_LOCK
+from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, vendor_registry, with_vendor
+from tests.support.source_registry import FINGERPRINT, PEM
+
+
+@pytest.fixture
+async def world(tmp_path, upstream_keys):
+    async with with_vendor(tmp_path, upstream_keys[0]) as world:
+        yield world
+
+
+async def value(node, *arguments, **environ):
+    output = await node(*arguments, "--json", **environ)
+    assert output.code == 0, output
+    return json.loads(output.out)
+
+
+async def test_add_explains_each_mistake_and_stores_nothing(world):
+    (world.folder / "other.pem").write_bytes(PEM)
+    world.vendor.files["/portal/names"] = b"<html>"
+    pem = ("--public-key", str(world.folder / "other.pem"))
+    for more, changes, expected in (
+        ((), {"key": "wrong"}, "the key is wrong or the license has expired"),
+        ((), {"key": None}, "the upstream requires a key"),
+        ((), {"key": "two\nlines"}, "must be one line"),
+        ((), {"fingerprint": FINGERPRINT}, f"public key {world.vendor.fingerprint}"),
+        (pem, {}, "does not verify with the public key"),
+        (pem, {"url": f"{world.url}/portal"}, "not a Hex registry file"),
+        ((), {"name": "obanpro"}, "signed for the repository 'oban'"),
+        ((), {"name": "acme"}, "is the name of an organization"),
+        ((), {"name": "hexpm"}, "is reserved"),
+        ((), {"url": "http://user:secret@127.0.0.1"}, "must not contain credentials"),
+        (("--org", "nobody"), {}, "is not an organization"),
+        (("--package", "oban_web"), {}, "it has no package oban_web"),
+    ):
+        output = await world.try_add(*more, **changes)
+        assert (output.code, expected in output.err) == (5, True), output
+    assert await value(world.node, "upstream", "list") == []
+
+
+async def test_add_is_refused_while_a_member_is_not_upgraded(world, monkeypatch):
+    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.4.0", 99)
+    output = await world.try_add()
+    assert "until every cluster member runs HexHub 0.4.0" in output.err
+    assert world.vendor.requests.total() == 0
+
+
+async def test_vendor_without_lists_needs_a_package_name(world):
+    world.remove_lists()
+    assert "--package" in (await world.try_add()).err
+    assert "verified oban_pro 1.0.0" in (await world.add("--package", "oban_pro")).out
+    result = await value(world.node, "mirror", "add", "oban_pro", "--upstream", "oban")
+    assert (result["fetched"], result["had"], result["skipped"]) == (1, 1, 2)
+
+
+async def test_organization_takes_the_public_key_of_its_server(world, upstream_keys):
+    organization = vendor_registry(upstream_keys[0], "globex", "/repos/globex")
+    with organization.serve() as url:
+        await world.add(name="globex", url=f"{url}/repos/globex")
+        assert (await world.mara.get(f"/repo/repos/globex/{TARBALL}")).body == PRO
+    assert (
+        "already been taken" in (await world.node("org", "create", "globex", "--admin", "mara")).err
+    )
+
+
+async def test_key_is_never_shown_and_a_new_url_discards_it(world, upstream_keys):
+    await world.add()
+    for command in (("upstream", "list"), ("export",), ("audit", "export")):
+        output = await world.node(*command)
+        assert "oban" in output.out
+        assert LICENSE not in output.out
+    moved = vendor_registry(upstream_keys[0])
+    with moved.serve() as url:
+        refused = await world.node("upstream", "set", "oban", "--url", url)
+        assert "the upstream requires a key" in refused.err
+        changed = await value(world.node, "upstream", "set", "oban", "--url", url, "--skip-test")
+        assert not changed["has_key"]
+        assert (await world.fetch()).status == 502
+
+
+async def test_doctor_reports_an_expired_license_and_an_outage_differently(world):
+    await world.add()
+    options = Options(data_dir=world.node.data_dir, config_file=None)
+
+    async def finding():
+        (found,) = await asyncio.to_thread(lambda: list(check_upstreams(options)))
+        return found
+
+    assert (await finding()).level == "ok"
+    world.vendor.statuses["/names"] = 503
+    assert (await finding()).level == "note"
+    world.vendor.secret = "renewed"
+    expired = await finding()
+    assert (expired.level, expired.fix) == ("bad", "hexhub upstream set oban --key-file FILE")
+
+
+async def test_organization_cannot_be_deleted_while_it_has_an_upstream(world):
+    await world.add()
+    output = await world.node("org", "delete", "acme", "--reason", "closed", "--yes")
+    assert "hexhub upstream remove" in output.err.replace(f"--hub {world.hub.url} ", "")
+
+
+@pytest.mark.parametrize("lock", [MIX_LOCK, REBAR_LOCK], ids=["mix", "rebar3"])
+async def test_prefetch_uses_the_upstream_of_each_locked_release(world, lock):
+    await world.add("--package", "oban_pro")
+    (world.folder / "project.lock").write_text(lock)
+    result = await value(world.node, "mirror", "add", "--lock", str(world.folder / "project.lock"))
+    assert f"upstreams/oban/{TARBALL}" in [each["path"] for each in result["files"]]
+    assert world.mirror.copies.get(TARBALL) is not None
+    assert world.public.count("oban_pro") == 0
+
+
+async def test_export_has_a_vendor_only_on_request_and_imports_offline(world, upstream_keys):
+    await world.add()
+    await world.fetch()
+    plain, full = str(world.folder / "plain.tar"), str(world.folder / "full.tar")
+    await value(world.node, "mirror", "export", plain)
+    with tarfile.open(plain) as archive:
+        assert archive.getnames() == ["hexhub-mirror.json"]
+        assert json.load(archive.extractfile("hexhub-mirror.json"))["format"] == 1
+    await value(world.node, "mirror", "export", full, "--upstream", "oban")
+    pem = world.folder / "oban.pem"
+    pem.write_text((await world.node("upstream", "public-key", "oban")).out)
+    async with with_vendor(world.folder / "inside", upstream_keys[0], offline="true") as inside:
+        refused = await inside.node("mirror", "import", full)
+        assert (refused.code, "upstream add" in refused.out) == (1, True)
+        assert "not tested" in (await inside.add("--public-key", str(pem), key=None)).out
+        await value(inside.node, "mirror", "import", full)
+        assert (await inside.fetch()).body == PRO
+        assert (await inside.mara.get(f"/repo/repos/oban/{ENTRY}")).status == 200
+        assert (await inside.mara.get(f"/{TARBALL}")).status != 200
+        assert inside.vendor.requests.total() == 0
+
+
+async def test_cache_commands_select_the_upstream(world):
+    await world.add()
+    await world.fetch()
+    assert await value(world.node, "mirror", "list") == []
+    assert (await world.node("mirror", "evict", "oban_pro", "--upstream", "other")).code == 3
+    assert len(await value(world.node, "mirror", "verify", "--upstream", "oban")) == 2
+    assert len(await value(world.node, "mirror", "evict", "oban_pro", "--upstream", "oban")) == 2
+
+
+async def test_hub_yaml_manages_an_upstream_and_never_sends_its_key_to_a_new_url(world):
+    await world.add()
+    file = world.folder / "hub.yaml"
+    exported = (await world.node("export")).out
+    file.write_text(exported)
+
+    async def apply(*more, **environ):
+        return await value(world.node, "apply", "-f", str(file), *more, **environ)
+
+    assert await apply() == await apply(REPOSITORY_OBAN_KEY=LICENSE) == []
+    (change,) = await apply(REPOSITORY_OBAN_KEY="renewed")
+    assert "renewed" not in json.dumps(change)
+    assert world.hub.hub.upstreams.get("oban").key == "renewed"
+    file.write_text(exported.replace(world.url, f"{world.url}/moved"))
+    assert "REPOSITORY_OBAN_KEY is not set" in (await world.node("apply", "-f", str(file))).err
+    file.write_text(exported.partition("upstreams:")[0])
+    assert [each["part"] for each in await apply("--prune")] == ["upstream oban"]
+    file.write_text(exported)
+    await apply(REPOSITORY_OBAN_KEY=LICENSE)
+    assert (await world.fetch()).body == PRO
