@@ -12,6 +12,10 @@ RUN python -m venv /opt/hexhub \
 FROM python:3.11-slim
 LABEL org.opencontainers.image.title="HexHub" \
       org.opencontainers.image.description="Private Hex package repository, HexDocs server and caching mirror"
+# git is needed only to mirror Git dependencies.
+RUN apt-get update \
+ && apt-get install --yes --no-install-recommends git \
+ && rm -rf /var/lib/apt/lists/*
 RUN groupadd --gid 10001 hexhub \
  && useradd --uid 10001 --gid 10001 --home-dir /data --no-create-home --shell /usr/sbin/nologin hexhub \
  && install -d -o 10001 -g 10001 -m 0700 /data

@@ -33,6 +33,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Object backfill", 900, "backfill"),
     ("Read replicas", 600, "replicas"),
     ("Git remotes", 300, "git"),
+    ("Allowed sources", 300, "sources"),
     ("Startup and memory", 360, f"size {HUB}"),
     ("Data growth", 1800, "growth"),
 )

@@ -32,6 +32,7 @@ from hexhub.mail import Sender
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride
+from hexhub.mirror.sources.sources import Sources
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider
 from hexhub.passwords import Passwords
@@ -256,6 +257,7 @@ class Hub:
     mirror: Mirror | None = None
     """The public upstream's mirror; None if it is disabled."""
     upstreams: NamedUpstreams
+    sources: Sources
     jobs: Jobs
     backups: Schedule | None = None
     """None: BACKUP_DIR is not set."""

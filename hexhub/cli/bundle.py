@@ -16,6 +16,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli import source_requests
 from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.mirror import (
     CONCURRENCY,
@@ -63,11 +64,15 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
     Cached files are revalidated first. The output lists those that could not be.
     """
     named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
-    sections = {PUBLIC: {"files": []} if named and _is_disabled(options) else _section(options)}
+    sources = source_requests.exportable(options)
+    is_skipped = (named or sources) and _is_disabled(options)
+    sections = {PUBLIC: {"files": []} if is_skipped else _section(options)}
     sections |= {name: _section(options, name) for name in named}
     manifest: dict[str, Any] = {"format": 1, **sections[PUBLIC]}
     if named:
         manifest |= {"format": FORMAT, "upstreams": {name: sections[name] for name in named}}
+    if sources:
+        manifest |= {"format": FORMAT, "sources": sources}
     files = [(name, row) for name, section in sections.items() for row in section["files"]]
     target = Path(file)
     try:
@@ -80,19 +85,26 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
                 query = upstream_query(name) | {"path": row["path"]}
                 with options.open("GET", "/mirror/bytes", query=query) as response:
                     _write(bundle, _folder(name) + row["path"], response.chunks, target.parent)
+            for row in progress(sources, len(sources), "Exporting sources"):
+                query = {"url": row["url"], "kind": row["kind"]}
+                with options.open(
+                    "GET", "/sources/bytes", query=query, timeout_s=FETCH_TIMEOUT_S
+                ) as response:
+                    _write(bundle, row["path"], response.chunks, target.parent)
     except OSError as error:
         raise Failed(f"{file}: {error.strerror or error}") from None
     stale = [
         row for name, each in sections.items() for row in label_results(name, each.get("stale", []))
     ]
-    size = sum(row["size"] for _, row in files)
-    text = f"Exported {len(files)} files ({format_size(size)}) to {file}"
+    rows = [*(row for _, row in files), *sources]
+    size = sum(row["size"] for row in rows)
+    text = f"Exported {len(rows)} files ({format_size(size)}) to {file}"
     if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
         text = f"{_describe_stale(failed)}\n{text}"
     if unknown := len(stale) - len(failed):
         click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
     listed = [row | {"reason": row["why"]} for row in stale]
-    show({"files": len(files), "bytes": size, "stale": listed}, as_json, text)
+    show({"files": len(rows), "bytes": size, "stale": listed}, as_json, text)
 
 
 def _is_disabled(options: Options) -> bool:
@@ -229,7 +241,7 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
         with open_tar(file) as bundle:
             # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
             entries = {entry.name.removeprefix("./"): entry for entry in bundle}
-            sections = _read_manifest(
+            sections, sources = _read_manifest(
                 _open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX)
             )
 
@@ -238,6 +250,8 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
 
             for name, section in sections.items():
                 results += label_results(name, _import_section(options, name, section, read))
+            for row in progress(sources, len(sources), "Importing sources"):
+                results.append(_import_source(options, row, read(row["path"])))
     except READ_ERRORS as error:
         raise Failed(f"{file}: not a mirror export: {error}", 2) from None
     if stale := sum(section.stale for section in sections.values()):
@@ -270,6 +284,12 @@ def _import_section(
     return results + [_import_removal(options, query, *each) for each in section.removals]
 
 
+def _import_source(options: Options, row: dict[str, Any], data: Upload | None) -> dict[str, Any]:
+    if data is None:
+        return file_result(row["url"], "failed", "missing from the export")
+    return _result_of(row["url"], lambda: source_requests.import_content(options, row, data))
+
+
 def _checksum_subject(path: str) -> str:
     """Name the group of files whose checksums are in the same list as this file's."""
     if path.startswith("tarballs/"):
@@ -295,14 +315,19 @@ class Section:
     stale: int
 
 
-def _read_manifest(data: Upload | None) -> dict[str, Section]:
+def _read_manifest(data: Upload | None) -> tuple[dict[str, Section], list[dict[str, Any]]]:
+    """Return the section of each upstream, and the content of the allowed sources."""
     try:
         manifest = json.loads(b"".join(data or ()))
         if (number := manifest["format"]) not in range(1, FORMAT + 1):
             problem = f"unsupported export format {number} (supported: {FORMAT}); upgrade HexHub"
             raise Failed(problem, 2)
         sections = {**manifest.get("upstreams", {}), PUBLIC: manifest}
-        return {name: _read_section(each) for name, each in sections.items()}
+        sources = [
+            row | {key: str(row[key]) for key in ("path", "url", "fetched_at")}
+            for row in manifest.get("sources", ())
+        ]
+        return {name: _read_section(each) for name, each in sections.items()}, sources
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
         raise Failed("not a mirror export: the manifest is missing or invalid", 2) from None
 

@@ -39,7 +39,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "logout": ("login",),
     "man": ("manual",),
     "mcp": ("mcp",),
-    "mirror": ("bundle",),
+    "mirror": ("bundle", "sources"),
     "network": ("network",),
     "notice": ("notice",),
     "org": ("org", "members", "invitations", "publishing", "removals"),

@@ -17,6 +17,7 @@ from hexhub.cli.checks_storage import check_storage
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.source_requests import check_git
 from hexhub.cli.tables import check_tables
 from hexhub.cli.upstream import check_upstreams
 
@@ -68,6 +69,7 @@ def _check_hub(options: Options) -> Iterator[Finding]:
         ("backups", check_backups),
         ("tasks", checks_cluster.check_background_tasks),
         ("upstreams", check_upstreams),
+        ("sources", check_git),
     ):
         try:
             yield from check(options)

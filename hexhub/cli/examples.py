@@ -61,6 +61,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "mirror add": ("--lock mix.lock --with-docs", "rebar3_hex 'plug@~> 1.16'"),
     "mirror evict": ("plug", "--quota 10000000000 --dry-run"),
     "mirror export": ("mirror.tar", "mirror.tar --upstream oban"),
+    "mirror source add": ("https://github.com/tailwindlabs",),
     "upstream add": (
         "oban https://repo.oban.pro --org acme --fingerprint SHA256:… --key-file license.txt",
     ),

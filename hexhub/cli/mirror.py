@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from dataclasses import replace
@@ -14,13 +14,14 @@ from typing import Any
 
 import click
 
-from hexhub.cli import node_files, upstream as named_upstreams
+from hexhub.cli import node_files, source_requests, upstream as named_upstreams
 from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.rules import identify_releases, read_lock
 from hexhub.config import Config
 from hexhub.errors import Malformed
+from hexhub.formats.build_downloads import PLATFORMS
 from hexhub.formats.lockfile import LockedRelease
 from hexhub.formats.rule_names import display_name
 from hexhub.schema import PUBLIC
@@ -66,6 +67,22 @@ def mirror() -> None:
 )
 @click.option("--with-docs", is_flag=True, help="Fetch documentation too.")
 @click.option("--upstream", metavar="NAME", help="Fetch only from this vendor repository.")
+@click.option(
+    "--platform",
+    "platforms",
+    multiple=True,
+    type=click.Choice(list(PLATFORMS)),
+    default=["linux-x64"],
+    show_default=True,
+    help="Fetch NIFs and tools for this platform from the allowed sources. Repeatable.",
+)
+@click.option(
+    "--tool",
+    "tools",
+    multiple=True,
+    metavar="TOOL@VERSION",
+    help="Fetch this version of a tool instead of the one in config/config.exs. Repeatable.",
+)
 @as_json
 @click.pass_obj
 def mirror_add(
@@ -74,14 +91,25 @@ def mirror_add(
     locks: tuple[str, ...],
     with_docs: bool,
     upstream: str | None,
+    platforms: tuple[str, ...],
+    tools: tuple[str, ...],
     as_json: bool,
 ) -> None:
-    """Prefetch packages with their dependencies, or the releases in lock files."""
-    if not packages and not locks:
+    """Prefetch packages with their dependencies, or the releases in lock files.
+
+    On a hub with allowed sources, this includes Git dependencies, NIFs and tools. Downloads that
+    would still go to other hosts are listed as external.
+    """
+    if not packages and not locks and not tools:
         raise Failed("specify a package name or --lock", 2)
+    versions = source_requests.parse_tools(tools)
+    with_sources = upstream is None and (bool(tools) or source_requests.has_sources(options))
     selected = select_upstream(options, upstream).get("upstream", PUBLIC)
     named = [row["name"] for row in named_upstreams.list_all(options)] if locks else []
     wanted, results = _locked_releases(options, locks, named, upstream and selected)
+    if not with_sources:
+        external = (each for path in locks for each in read_lock(path).other)
+        results += [file_result(each, "skipped", "it is not a Hex package") for each in external]
     for name in dict.fromkeys((selected, *(each.repository for each in wanted))):
         query = upstream_query(name)
         lists = options.request("POST", "/mirror/lists", query=query, timeout_s=FETCH_TIMEOUT_S)
@@ -102,7 +130,28 @@ def mirror_add(
         for found in progress(fetched, len(distinct), "Fetching"):
             seen = {row["path"] for row in results}  # releases share registry entries
             results += [row for row in found if row["path"] not in seen]
+    if with_sources:
+        results += _fetch_from_sources(options, locks, distinct.values(), versions, platforms)
     report_results(results, as_json)
+
+
+def _fetch_from_sources(
+    options: Options,
+    locks: Iterable[str],
+    releases: Iterable[LockedRelease],
+    tools: dict[str, list[str]],
+    platforms: Iterable[str],
+) -> list[dict[str, Any]]:
+    wanted: list[Mapping[str, str | None]] = [
+        *({"tool": tool, "version": each} for tool in tools for each in tools[tool]),
+        *({"package": e.name, "version": e.version} for e in releases if e.repository == PUBLIC),
+    ]
+    for path in locks:
+        wanted += source_requests.downloads_of(path, read_lock(path), tools)
+    distinct = {tuple(each.items()): each for each in wanted}.values()
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        found = pool.map(lambda each: source_requests.prefetch(options, each, platforms), distinct)
+        return [row for rows in progress(found, len(distinct), "Fetching sources") for row in rows]
 
 
 def upstream_query(upstream: str) -> dict[str, str]:
@@ -163,7 +212,6 @@ def _locked_releases(
             else:
                 why = f"it belongs to the repository {repository}"
                 skipped.append(file_result(f"{each.name} {each.version}", "skipped", why))
-        skipped += [file_result(each, "skipped", "it is not a Hex package") for each in lock.other]
     return wanted, skipped
 
 

@@ -19,6 +19,7 @@ from hexhub.schema import (
     PUBLIC,
     Advisory,
     AllowedName,
+    AllowedSource,
     FormerName,
     Key,
     KnownNetwork,
@@ -34,6 +35,7 @@ from hexhub.schema import (
     Rule,
     Session,
     Setting,
+    SourceFile,
     Token,
     User,
 )
@@ -50,6 +52,7 @@ GLOBAL_TABLES: frozenset[type[Record]] = frozenset(
     {
         Advisory,
         AllowedName,
+        AllowedSource,
         FormerName,
         NamedUpstream,
         Organization,
@@ -61,8 +64,8 @@ GLOBAL_TABLES: frozenset[type[Record]] = frozenset(
     }
 )
 """Tables that rarely change but can affect any response. Unlisted tables invalidate nothing."""
-PER_ROW_TABLES: frozenset[type[Record]] = frozenset({Key, Membership, Session, Token})
-"""Tables whose rows authorize a single caller. Each row has its own counter."""
+PER_ROW_TABLES: frozenset[type[Record]] = frozenset({Key, Membership, Session, SourceFile, Token})
+"""Tables whose rows concern a single caller or response. Each row has its own counter."""
 
 T = TypeVar("T")
 

@@ -110,6 +110,9 @@ ROUTES = {
     "POST /mirror/removed": Behavior(Scope.NODE_STATE, idempotent=True),
     "POST /mirror/resolve": Behavior(idempotent=True),
     "POST /mirror/lists": Behavior(idempotent=True),
+    "POST /sources": Behavior(idempotent=True),
+    "POST /sources/fetch": Behavior(Scope.NODE_STATE, idempotent=True),
+    "POST /sources/import": Behavior(idempotent=True),
     "GET /upstreams/{name}/test": Behavior(Scope.NODE_STATE),
     "DELETE /upstreams/{name}": Behavior(job="upstream remove"),
 }

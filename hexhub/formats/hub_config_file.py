@@ -185,6 +185,7 @@ class HubFile(Part, kw_only=True):
     packages: dict[str, Package] | None = None
     hooks: dict[str, Hook] | None = None
     upstreams: dict[str, Upstream] | None = None
+    sources: list[str] | None = None
     reserved_names: list[str] | None = None
     notice: Notice | None = None
 

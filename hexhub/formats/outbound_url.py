@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
 from hexhub.errors import Malformed
@@ -33,6 +33,18 @@ class OutboundUrl:
         """The URL, without a trailing slash."""
         return f"{self.scheme}://{self.location}"
 
+    @property
+    def host(self) -> str:
+        """The host name or IP address."""
+        return urlsplit(f"//{self.authority}").hostname or ""
+
+    def without_git(self) -> OutboundUrl:
+        """Remove `.git` suffixes, which forges ignore."""
+        if not self.segments or not (name := self.segments[-1].removesuffix(".git")).strip("."):
+            return self
+        changed = replace(self, segments=(*self.segments[:-1], name))
+        return self if changed == self else changed.without_git()
+
 
 def parse(text: str) -> OutboundUrl:
     """Parse an HTTP or HTTPS URL. Raises Malformed, whose text never quotes a credential.
@@ -60,3 +72,9 @@ def parse(text: str) -> OutboundUrl:
     if port not in (None, DEFAULT_PORTS[parts.scheme]):
         authority += f":{port}"
     return OutboundUrl(parts.scheme, authority, segments)
+
+
+def parse_location(location: str) -> OutboundUrl:
+    """Parse a URL without its scheme, which the caller must look up. Raises Malformed."""
+    has_https_port = location.partition("/")[0].endswith(":443")  # explicit only with HTTP
+    return parse(f"{'http' if has_https_port else 'https'}://{location}")

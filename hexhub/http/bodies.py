@@ -83,7 +83,7 @@ def ignores_content_type(request: BaseRequest) -> bool:
     curl defaults to the form content type.
     """
     path = request.raw_path.partition("?")[0].rstrip("/")
-    return path in ("/api/check", "/check", "/api/admin/configuration") or (
+    return path in ("/api/check", "/check", "/api/admin/configuration", "/sources/-/gitconfig") or (
         path.endswith("/lock") and path.split("/")[-3:-2] == ["projects"]
     )
 

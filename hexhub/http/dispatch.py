@@ -32,6 +32,7 @@ from hexhub.http.response_cache.request_matcher import REQUEST_ID_LENGTHS
 from hexhub.http.routes import Access, Handler, Route, Router
 from hexhub.hub import Hub
 from hexhub.metrics.page import Metrics
+from hexhub.mirror.sources.origin import OWN_REQUEST_HEADER
 from hexhub.telemetry import tracing
 
 Log: TypeAlias = structlog.typing.FilteringBoundLogger
@@ -115,6 +116,10 @@ class Dispatcher:
 
     async def _dispatch(self, call: Call) -> StreamResponse:
         request = call.request
+        if call.user_agent.endswith(self._hub.sources.origins.agent_suffix):
+            # Through an allowed source, a client would reach routes that trust this address.
+            call.headers[OWN_REQUEST_HEADER] = "1"
+            raise errors.Forbidden("The hub cannot be its own source.")
         parts = routes.segments(request.raw_path)
         if "?" in request.raw_path:
             call.query = _query(request)

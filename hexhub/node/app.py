@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 
 import structlog
 
@@ -54,6 +55,7 @@ from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
+from hexhub.mirror.sources.sources import Sources
 from hexhub.node import branding, earlier_departure, keyring, storage_ownership, storage_sharing
 from hexhub.node.components import (
     backup_schedule,
@@ -63,7 +65,7 @@ from hexhub.node.components import (
     open_member_storage,
     open_provider,
 )
-from hexhub.node.mirrors import MirrorServices, open_mirrors
+from hexhub.node.mirrors import MirrorServices, open_mirrors, refetch
 from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
 from hexhub.node.reloading import SettingsReloader, access_settings_of
 from hexhub.passwords import Passwords
@@ -77,7 +79,18 @@ from hexhub.sandbox.rendering import Renderer
 from hexhub.sandbox.secret_scan import SecretScanner
 from hexhub.schema import FormerUser, User, schema
 from hexhub.search import Catalogue, DocsSearch
-from hexhub.sites import api, git, hexdocs, mcp, operator, ops, repo, scim, web
+from hexhub.sites import (
+    api,
+    git,
+    hexdocs,
+    mcp,
+    operator,
+    ops,
+    repo,
+    scim,
+    sources as source_site,
+    web,
+)
 from hexhub.sites.shared import hub_config
 from hexhub.storage import Storage
 from hexhub.storage.backfill import Backfill
@@ -113,6 +126,7 @@ def router(metrics: Metrics, docs_host: str | None = None) -> Router:
             *operator.remote_routes(),
             *repo.all_routes(),
             *git.routes.under(""),
+            *source_site.routes.under(""),
             *scim.routes.under(""),
         ]
     )
@@ -207,6 +221,16 @@ async def open_hub(
         )
         mirror_settings, mirror, upstreams = open_mirrors(stack, config, services, sealing_key)
         hashing_key = await keyring.open_hashing_key(store, root)
+        sources = Sources(
+            node,
+            files.storage,
+            files.spool,
+            mirror_settings,
+            folder=config.data_dir / "sources",
+            marker=sealed.derive_key(hashing_key, "source requests").hex()[:16],
+            now=now,
+        )
+        stack.push_async_callback(sources.close)
         hub = Hub(
             node=node,
             store=store,
@@ -234,7 +258,9 @@ async def open_hub(
                 git=GitRemotes(files.unpacked),
                 unpacking=files.unpacking,
                 collector=GarbageCollector(node, files.storage, ownership),
-                integrity=StorageIntegrity(node, files.storage, upstreams.repair, now),
+                integrity=StorageIntegrity(
+                    node, files.storage, partial(refetch, upstreams, sources), now
+                ),
                 migration=migration,
             ),
             search=Search(packages=Catalogue(store, releases), docs=docs_search),
@@ -249,6 +275,7 @@ async def open_hub(
             releases=releases,
             mirror=mirror,
             upstreams=upstreams,
+            sources=sources,
             jobs=Jobs(store, config.node_name, now),
             backups=backup_schedule(config),
             backlogs=Backlogs(node, _backfill(config, files.storage, store)),

@@ -86,6 +86,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     if hub.mirror is not None:
         yield from hub.mirror.tasks()
     yield hub.upstreams.task(hub.tasks)
+    yield hub.sources.task()
 
 
 def _hook_sender(hub: Hub, config: Config) -> WebhookSender:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from cluster import Node
+from cluster import Node, Record
 from hexhub import __version__
 from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
@@ -20,7 +20,9 @@ from hexhub.mirror.fetch_coordinator import FetchCoordinator
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride
+from hexhub.mirror.sources.sources import Sources
 from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
+from hexhub.schema import CachedFile
 from hexhub.storage import Storage
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.spool import Spool
@@ -80,6 +82,11 @@ def open_mirrors(
     named = NamedUpstreams(store, sealing_key, override, services, public)
     stack.push_async_callback(named.close)
     return override, public, named
+
+
+async def refetch(upstreams: NamedUpstreams, sources: Sources, row: Record) -> None:
+    """Download the object of a mirrored row again. Raises NotFound for any other row."""
+    await (upstreams.repair(row.path) if isinstance(row, CachedFile) else sources.repair(row))
 
 
 def upstream_settings(config: Config) -> UpstreamSettings:

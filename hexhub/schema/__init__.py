@@ -73,6 +73,7 @@ from hexhub.schema.publishing import (
     StagedRelease,
 )
 from hexhub.schema.rules import Policy, PolicyOverride, PolicyRules, Quota, Rule
+from hexhub.schema.sources import AllowedSource, SourceFile, SourceRepository
 from hexhub.schema.sso import (
     FormerMember,
     GroupMapping,
@@ -100,6 +101,7 @@ __all__ = [
     "AdvisoryRange",
     "AffectedPackage",
     "AllowedName",
+    "AllowedSource",
     "Announcement",
     "AppliedFile",
     "AppliedPart",
@@ -184,6 +186,8 @@ __all__ = [
     "ShortUrl",
     "SignInFailure",
     "SignInFailures",
+    "SourceFile",
+    "SourceRepository",
     "SpentToken",
     "StagedRelease",
     "Token",

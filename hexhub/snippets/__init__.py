@@ -76,6 +76,8 @@ CATALOG = {
     "mcp-stdio": Snippet(commands.mcp_stdio),
     "mirror": Snippet(commands.mirror),
     "mirror-key": Snippet(commands.mirror_key),
+    "sources-git": Snippet(commands.sources_git),
+    "sources-install": Snippet(commands.sources_install),
     "mirror-builds": Snippet(commands.mirror_builds),
     "mirror-rebar3": Snippet(commands.mirror_rebar3),
     "mirror-docker": Snippet(config_files.mirror_dockerfile, "Dockerfile"),

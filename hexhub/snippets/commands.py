@@ -165,6 +165,22 @@ def mirror_rebar3(target: Target) -> str:
     return f"HEX_CDN={target.url} rebar3 get-deps"
 
 
+def sources_git(target: Target) -> str:
+    """The commands that make Git fetch a project's public dependencies from the hub."""
+    return (
+        'for lock in mix.lock rebar.lock manifest.toml ""; do [ ! -f "$lock" ] || break; done\n'
+        'curl -fsS --netrc-optional --retry 10 ${lock:+-T"$lock"} -o ~/.hexhub.gitconfig'
+        f" {target.url}/sources/-/gitconfig &&\n"
+        "git config --global --replace-all include.path ~/.hexhub.gitconfig hexhub.gitconfig"
+    )
+
+
+def sources_install(target: Target) -> str:
+    """The command that installs a project's precompiled NIFs and tools."""
+    url = f"{target.url}/sources/-/install.exs"
+    return f'script=$(mktemp) && curl -fsSo "$script" {url} && elixir "$script"'
+
+
 def lock_check(target: Target) -> str:
     """The command that runs the vulnerability gate. An organization's lock file is also stored."""
     auth = ' -H "Authorization: $HUB_KEY"' if target.needs_key else ""

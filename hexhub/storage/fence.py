@@ -25,7 +25,7 @@ from typing import Protocol
 import msgspec
 
 from cluster import Change, Node, markers, using_disk_reserve
-from hexhub.schema import AuditRecord, CachedFile, Release
+from hexhub.schema import AuditRecord, CachedFile, Release, SourceFile, SourceRepository
 from hexhub.storage import ledger
 from hexhub.storage.ledger import Kind, Ledger, Token
 from hexhub.task_runner import Task
@@ -33,7 +33,7 @@ from hexhub.task_runner import Task
 FENCE = "fence"
 CHECK_INTERVAL_S = 10.0
 PROBATION_S = 2.5 * CHECK_INTERVAL_S
-DATA_TABLES = frozenset({AuditRecord, CachedFile, Release})
+DATA_TABLES = frozenset({AuditRecord, CachedFile, Release, SourceFile, SourceRepository})
 """Every change by a user is audited. Counters and other housekeeping need no new token."""
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 

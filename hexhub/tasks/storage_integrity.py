@@ -55,13 +55,13 @@ class Report:
 
 
 class StorageIntegrity:
-    """`refetch` downloads a path of the mirror again; it is None without an upstream."""
+    """`refetch` downloads a row's object again, and raises NotFound unless it is mirrored."""
 
     def __init__(
         self,
         node: Node,
         storage: Storage,
-        refetch: Callable[[str], Awaitable[None]] | None,
+        refetch: Callable[[Record], Awaitable[None]],
         now: Callable[[], datetime],
     ) -> None:
         self._node = node
@@ -207,8 +207,7 @@ class StorageIntegrity:
             sources.append(partial(self._storage.fetch, checksum))
         if isinstance(self._storage, HybridStorage):
             sources.append(partial(self._storage.upload_cached, checksum))
-        if (refetch := self._refetch) is not None:
-            sources += [partial(refetch, row.path) for row in rows if isinstance(row, CachedFile)]
+        sources += [partial(self._refetch, row) for row in rows]
         reason = "no peer, cache or upstream has a copy"
         for source in sources:
             try:

@@ -6,15 +6,19 @@ import asyncio
 import json
 from datetime import timedelta
 
+from msgspec.structs import replace
+
 from hexhub import schema as s
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.cached_files import with_path
+from hexhub.formats.checksum import sha256
 from tests.aged_hub.nodes import until
 from tests.aged_hub.site import Site
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.support import aged_hub as aged
 from tests.support.aged_hub import ADMIN, LARGE_ORG
+from tests.support.origins import Origin
 from tests.support.source_registry import Registry
 
 CONFIGURED = "configured"
@@ -176,6 +180,32 @@ async def change_upstreams(site: Site) -> None:
         await site.form("/admin/vendors/vendor/remove")
 
 
+async def change_sources(site: Site) -> None:
+    """An eviction deletes as many files as a large package has releases."""
+    with Origin(site.node.folder / "origin").serve() as origin:
+        commit, url = origin.repository("acme/lib").commit({"a": b""}), f"{origin.url}/acme"
+        await site.operator("POST", "/sources", {"url": url})
+        await site.operator("POST", "/sources/fetch", {"url": f"{url}/lib.git", "commit": commit})
+        lock = f'%{{"lib": {{:git, "{url}/lib", "{commit}", []}}}}'.encode()
+        await site.checked(site.hub.nobody.put("/sources/-/gitconfig", data=lock))
+        fetch = site.hub.nobody.post(
+            f"/sources/{origin.host}/acme/lib/git-upload-pack", data=b"0000"
+        )
+        await site.checked(fetch, writes=False)
+        query = f"url={url}/tool&kind=file&at=2026-01-01T00:00:00Z&sha256={sha256(b'tool').hex()}"
+        await site.operator("POST", f"/sources/import?{query}", b"tool")
+        (row,) = site.rows(s.SourceFile)
+        for start in range(0, site.size.releases, 200):
+            rows = [replace(row, location=f"{row.location}/{start + n}") for n in range(200)]
+            await site.node.hub.store.transact(lambda tx, rows: list(map(tx.put, rows)), rows)
+        await site.operator("POST", "/sources/evict", {"url": f"{url}/tool"})
+        await site.form("/admin/sources/evict", {"url": url})
+        assert site.count(s.SourceFile) == site.count(s.SourceRepository) == 0
+        await site.operator("POST", "/sources/remove", {"url": url})
+        await site.form("/admin/sources", {"url": url})
+        await site.form("/admin/sources/remove", {"url": url})
+
+
 async def let_history_expire(site: Site) -> None:
     """After months, the background tasks delete tokens, keys, deliveries and expired releases."""
     site.node.clock.ahead += timedelta(days=200)
@@ -193,4 +223,5 @@ STEPS = (
     use_assistant_routes,
     change_mirror,
     change_upstreams,
+    change_sources,
 )

@@ -73,7 +73,7 @@ def engine() -> Iterator[Engine]:
             [
                 "mmdebstrap",
                 "--quiet",
-                "--variant=essential",
+                "--variant=apt",
                 f"{include},passwd",
                 "bookworm",
                 str(base),

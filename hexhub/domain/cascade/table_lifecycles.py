@@ -20,7 +20,7 @@ from hexhub.domain.accounts import invitations
 from hexhub.domain.cascade.table_bounds import Accumulates, AtMost, Bound, Expires, Managed
 from hexhub.domain.catalog import downloads
 from hexhub.domain.core import objects
-from hexhub.domain.operations import upstreams
+from hexhub.domain.operations import sources, upstreams
 from hexhub.domain.projects import accepted_advisories, projects
 from hexhub.domain.rules import policies, upstream_names
 from hexhub.domain.trusted_publishing import issuers, publishers
@@ -350,6 +350,9 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.CachedFile: (Accumulates("a file that the mirror caches, unless it has a quota"),),
     s.CachedFileUse: (AtMost(1, per=s.CachedFile), ChildOf(s.CachedFile, ("path",))),
     s.UpstreamRemoval: (Accumulates("a release that an upstream removes"),),
+    s.AllowedSource: (AtMost(sources.SOURCES_MAX),),
+    s.SourceFile: (Accumulates("a file from an allowed source"),),
+    s.SourceRepository: (Accumulates("a Git repository from an allowed source"),),
     s.ReservedName: (BY_ADMINISTRATORS,),
     s.Advisory: (Managed("advisory imports"),),
     # Operations

@@ -7,13 +7,22 @@ from collections.abc import Iterator
 import msgspec
 
 from cluster import Record, View
-from hexhub.schema import CachedFile, ExpiredRelease, Release, StagedRelease
+from hexhub.schema import (
+    CachedFile,
+    ExpiredRelease,
+    Release,
+    SourceFile,
+    SourceRepository,
+    StagedRelease,
+)
 
 REFERENCING_TABLES: tuple[type[Record], ...] = (
     Release,
     StagedRelease,
     ExpiredRelease,
     CachedFile,
+    SourceFile,
+    SourceRepository,
 )
 """The records that refer to objects."""
 SUPERSEDED_MAX = 16
@@ -29,6 +38,10 @@ def checksums_of(record: Record | None) -> tuple[bytes, ...]:
         return tuple(checksum for checksum in both if checksum is not None)
     if isinstance(record, CachedFile):
         return (record.checksum,)
+    if isinstance(record, SourceFile) and not record.evicted:
+        return (record.checksum,)
+    if isinstance(record, SourceRepository):
+        return (record.refs, *record.packs, *([record.shallow] if record.shallow else ()))
     return ()
 
 
@@ -51,6 +64,8 @@ def describe(record: Record, checksum: bytes) -> str:
     """Return a label for an object that a row references, such as `acme/core 2.1.0 docs`."""
     if isinstance(record, CachedFile):
         return f"mirror {record.path}"
+    if isinstance(record, SourceFile | SourceRepository):
+        return f"mirror sources/{record.location}"
     release = getattr(record, "release", record)
     if not isinstance(release, Release):
         return type(record).__name__

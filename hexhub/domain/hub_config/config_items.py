@@ -19,7 +19,7 @@ from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import upstream_items, webhooks_items
 from hexhub.domain.lifecycle import retention
-from hexhub.domain.operations import notices, upstreams
+from hexhub.domain.operations import notices, sources, upstreams
 from hexhub.domain.projects import accepted_advisories
 from hexhub.domain.rules import policies, release_rules, upstream_names
 from hexhub.domain.sso import group_roles
@@ -31,6 +31,7 @@ from hexhub.formats.spelling import one_of
 from hexhub.schema import (
     PUBLIC,
     AcceptedAdvisory as AcceptedRow,
+    AllowedSource,
     ExpectedMember,
     GroupMapping,
     Membership,
@@ -573,6 +574,12 @@ KINDS = (
         upstream_items.list_current,
         lambda tx, origin, name, value, now: None,
         lambda tx, origin, name, now: upstreams.remove(tx, origin, name[0], now),
+    ),
+    Kind(
+        "source",
+        lambda view: (((row.location,), row.url) for row in view.scan(AllowedSource)),
+        lambda tx, origin, name, value, now: sources.allow(tx, origin, value, now),
+        lambda tx, origin, name, now: sources.disallow(tx, origin, name[0], now),
     ),
     Kind(
         "notice", _notice, _put_notice, lambda tx, origin, name, now: notices.clear(tx, origin, now)

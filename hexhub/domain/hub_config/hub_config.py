@@ -24,6 +24,7 @@ from hexhub.domain.hub_config.config_items import KINDS, Name, Parts
 from hexhub.domain.hub_config.steps import Change, CurrentItems, Prune, Put, Step
 from hexhub.domain.hub_config.upstream_items import UPSTREAM
 from hexhub.domain.hub_config.webhooks_items import HOOK, Box
+from hexhub.domain.operations import sources
 from hexhub.domain.rules import release_rules
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
 from hexhub.errors import Invalid
@@ -88,6 +89,7 @@ def export_config(view: View) -> HubFile:
         "issuers": {name: value for (name,), value in existing["issuer"] if name != GITHUB},
         **of[PUBLIC],
         "upstreams": {name: value for (name,), value in existing[UPSTREAM]},
+        "sources": [url for _, url in existing["source"]],
         "reserved_names": [name for (name,), _ in existing["reserved name"]],
         "notice": next((value for _, value in existing["notice"]), None),
     }
@@ -139,6 +141,10 @@ def _parts(file: HubFile, now: datetime) -> Iterator[tuple[str, Name, Any]]:
             yield "group", (group, where), role
     for name, upstream in (file.upstreams or {}).items():
         yield UPSTREAM, (name,), config_items.to_builtins(upstream)
+    for text in file.sources or ():
+        with steps.naming_errors("source", ()):  # an invalid URL may contain a password
+            url = sources.parse(text)
+        yield "source", (url.location,), url.url
     for pattern in file.reserved_names or ():
         yield "reserved name", (pattern,), None
     if file.notice is not None:

@@ -90,7 +90,7 @@ async def import_file(call: Call) -> StreamResponse:
     mismatch is expected.
     """
     mirror, path = require_mirror(call), str(call.query.get("path"))
-    at, resource = _time(call.query.get("at")), resource_path.parse(path)
+    at, resource = parse_time(call.query.get("at")), resource_path.parse(path)
     if resource is not None and resource.name and mirror.names.withheld_among([resource.name]):
         why = "its name is hosted or reserved on this hub"
         return json_response(asdict(FileResult(path, "skipped", why)))
@@ -127,7 +127,7 @@ async def list_removals(call: Call) -> StreamResponse:
 async def import_removal(call: Call) -> StreamResponse:
     """Import a removal. A registry entry that was validated later takes precedence."""
     mirror, (name, version) = require_mirror(call), _release(call)
-    path, at = f"tarballs/{name}-{version}.tar", _time(call.body.get("at"))
+    path, at = f"tarballs/{name}-{version}.tar", parse_time(call.body.get("at"))
     resource = resource_path.parse(path)
     if resource is None or resource.name != name:
         raise Invalid({"name": "is not a package name"})
@@ -148,7 +148,8 @@ def _release(call: Call) -> tuple[str, str]:
     return name, version
 
 
-def _time(text: object) -> datetime:
+def parse_time(text: object) -> datetime:
+    """Parse the `at` parameter of an import. Raises Invalid."""
     try:
         at = datetime.fromisoformat(str(text))
     except ValueError:

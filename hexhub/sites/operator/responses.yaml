@@ -172,6 +172,14 @@ routes:
   GET /mirror/stats: {kept: {"*": {files: int, bytes: int}}, quota: int|null, removed_upstream: int,
     answers: {"*": int}, refused: {"*": int}, upstream: {url: str, offline: bool, key_unknown: bool,
     circuit: str, last_error: str|null, requests: {"*": int}, under_way: int}}
+  GET /sources: {sources: [{url: str, created_at: time}], git_installed: bool}
+  POST /sources: {url: str, created_at: time}
+  POST /sources/remove: {url: str, created_at: time}
+  GET /sources/content: [{url: str, kind: str, size: int, allowed: bool, stored: bool,
+    fetched_at: time, sha256~: str, head~: str, shallow~: bool}]
+  POST /sources/evict: {evicted: int}
+  POST /sources/fetch: [*file_result]
+  POST /sources/import: *file_result
   GET /upstreams: [*upstream]
   POST /upstreams: *upstream
   GET /upstreams/{name}: *upstream

@@ -63,6 +63,8 @@ ALIASES: Mapping[str, Aliases] = {
     "POST /mirror/bring": _REASON,
     "POST /mirror/removed": _REASON,
     "POST /mirror/verify": _REASON,
+    "POST /sources/fetch": _REASON,
+    "POST /sources/import": _REASON,
     "GET /mirror/stats": {
         "kept": "cached",
         "answers": "responses",

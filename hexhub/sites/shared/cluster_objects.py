@@ -13,7 +13,7 @@ from cluster import Change, Member, Record, Store
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
 from hexhub.errors import Unavailable
-from hexhub.schema import CachedFile
+from hexhub.schema import CachedFile, SourceFile
 from hexhub.storage.inventory import Inventory, scarce
 
 POLL_MIN_S = 0.2
@@ -73,7 +73,9 @@ async def describe_lost(store: Store, checksums: set[bytes]) -> list[LostObject]
     for table in objects.REFERENCING_TABLES if checksums else ():
         async for rows in table_scans.rows(store, table, pause_s=0):
             found += (
-                LostObject(table is CachedFile, objects.describe(row, each), each.hex())
+                LostObject(
+                    table in (CachedFile, SourceFile), objects.describe(row, each), each.hex()
+                )
                 for row in rows
                 for each in objects.checksums_of(row)
                 if each in checksums

@@ -84,6 +84,14 @@ async def _parse(name: str, data: bytes) -> Lock:
     return await (_small_files if len(data) <= SMALL_SIZE_MAX else _large_files).parse(name, data)
 
 
+async def parse(data: bytes) -> Lock:
+    """Parse an uploaded lock file. Raises BadRequest, Unavailable."""
+    try:
+        return await _parse("", data)
+    except Malformed as error:
+        raise BadRequest(str(error)) from None
+
+
 async def receive(call: Call) -> bytes:
     """The lock file in the request body. Raises TooLarge."""
     try:

@@ -25,6 +25,7 @@ from hexhub.domain.accounts import emails, users
 from hexhub.domain.core import mail_queue
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import identities
+from hexhub.formats import outbound_url
 from hexhub.http.dispatch import Dispatcher
 from hexhub.schema.base import schema
 from tests.hexhub import grants, hubs, mirrors
@@ -243,6 +244,9 @@ class RolesHub:
         await self.operator("POST", "/names/reserved", {"pattern": "acme_*"})
         await self.operator("POST", "/orgs", {"name": "licensee", "admin": "hubadmin"})
         await self.operator("POST", "/upstreams", {"name": "vendor", **self.vendor()})
+        await self.operator("POST", "/sources", {"url": self.issuer_url})
+        tool = outbound_url.parse(f"{self.issuer_url}/.well-known/openid-configuration")
+        await self.hub.hub.sources.files.get(tool)
         await self.operator("PUT", "/notice", {"text": "Maintenance on Sunday", "level": "warn"})
         await self.operator("POST", "/sso/groups", {"group": "staff", "right": "acme:read"})
         browser = Browser(self.hub)

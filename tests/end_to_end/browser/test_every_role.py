@@ -77,6 +77,7 @@ def form_values(site: RolesHub, role: str, submit: Submit, page: Shown) -> dict[
         "/admin/packages/{repository}/{name}/remove": {"confirm": page.url.rpartition("/")[2]},
         "/admin/rules": {"name": "jason", "version": "1.4.0"},
         "/admin/users/new": account,
+        "/admin/sources": hook,
         "/admin/vendors": site.vendor(),
         "/admin/vendors/{name}": site.vendor(),
         "/dashboard/emails": {"email": "another@example.org"},

@@ -71,7 +71,7 @@ def _table(route: Route) -> tuple[str, str, Mapping[str, Ask]]:
     if module.startswith("hexhub.sites.api"):
         path = route.pattern.removeprefix("/api") or "/api"
         return "api", f"{route.method} {path}", routes.API
-    if module.startswith(("hexhub.sites.repo", "hexhub.sites.git")):
+    if module.startswith(("hexhub.sites.repo", "hexhub.sites.git", "hexhub.sites.sources")):
         path = re.sub("^/repo/", "/", route.pattern)
         return "repository", f"{route.method} {path}", routes.REPOSITORY
     if module.startswith("hexhub.sites.hexdocs"):

@@ -49,6 +49,7 @@ SECTIONS = (
         (
             ("/admin/upstream", "Upstream"),
             ("/admin/vendors", "Vendor repositories"),
+            ("/admin/sources", "Allowed sources"),
             ("/admin/kept", "Cached packages"),
             ("/admin/rules", "Rules"),
         ),
@@ -80,6 +81,7 @@ HELP_TOPICS = {
     "/admin/secrets": "secret-scanning",
     "/admin/upstream": "mirror",
     "/admin/vendors": "vendor-repositories",
+    "/admin/sources": "allowed-sources",
     "/admin/kept": "mirror#disk-space",
     "/admin/rules": "package-rules",
     "/admin/storage": "operations/storage",

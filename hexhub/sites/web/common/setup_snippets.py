@@ -209,6 +209,22 @@ def upstream_steps(target: Target, rows: list[NamedUpstream]) -> list[Step]:
     return steps
 
 
+def source_steps(target: Target, *, needs_key: bool) -> list[Step]:
+    """Return the commands that fetch Git dependencies, NIFs and tools from the hub."""
+    git_note = "Run this in the project's directory, and again after adding a Git dependency."
+    install_note = "Set HUB_KEY to your API key." if needs_key else ""
+    netrc = Step("Store the API key in ~/.netrc", snippets.render("gleam-key", target))
+    return [
+        *([netrc] if needs_key else []),
+        Step("Configure Git", snippets.render("sources-git", target), git_note),
+        Step(
+            "Install NIFs and tools after fetching dependencies",
+            snippets.render("sources-install", target),
+            install_note,
+        ),
+    ]
+
+
 def _rebar3_url_note(target: Target) -> str:
     if not target.private:
         return ""

@@ -17,7 +17,7 @@ from hexhub.formats import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, Membership, Release
+from hexhub.schema import PUBLIC, AllowedSource, Membership, Release
 from hexhub.sites.shared import git_releases, visibility
 from hexhub.sites.web.common import api_key_forms, form_errors, form_state, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
@@ -154,6 +154,7 @@ async def _page(
         members = view.find(Membership, "user", call.actor.name) if call.actor.name else ()
         found = [member.organization for member in islice(members, CHOICES_MAX + 1)]
         mirrored = upstreams.of_organization(view, repository)
+        has_sources = any(view.scan(AllowedSource))
     choices = found[:CHOICES_MAX]
     if repository not in (PUBLIC, *choices):
         choices.append(repository)
@@ -162,6 +163,9 @@ async def _page(
     tools = setup_snippets.tools(target, entries)
     if mirrored:
         tools["Vendor repositories"] = setup_snippets.upstream_steps(target, mirrored)
+    if has_sources:
+        needs_key = hub.anonymous_read == "false"
+        tools["Git, NIFs and tools"] = setup_snippets.source_steps(target, needs_key=needs_key)
     return pages.page(
         "guides/setup.html",
         status=422 if errors else 200,

@@ -349,6 +349,9 @@ topics:
     patched package, faster builds, without internet, bandwidth, verify upstream packages,
     purge cache, install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
     mirror all of hex.pm, asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
+  allowed-sources: >-
+    GitHub dependency, heroicons, daisyui, precompiled NIF, rustler, esbuild, tailwind, bun,
+    dart_sass, Phoenix assets, insteadOf, force push, deleted repository
   vendor-repositories: >-
     Oban Pro, paid packages, commercial packages, third-party repository, multiple upstreams,
     second upstream, license key, expired license, mirror a hex.pm organization

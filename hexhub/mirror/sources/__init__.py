@@ -1,0 +1,1 @@
+"""Mirrors the Git repositories and files that builds download from allowed sources."""

@@ -1,0 +1,148 @@
+"""Builds this node's bare copy of a stored Git repository. The directory is safe to delete."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from hexhub.errors import NotFound, StorageFull
+from hexhub.mirror.sources import git_program
+from hexhub.schema import SourceRepository
+from hexhub.storage import open_referenced
+
+if TYPE_CHECKING:
+    from cluster import Store
+    from hexhub.storage import Storage
+
+UNUSED_FOR_S = 7 * 24 * 3600
+STAGING = "staging"
+
+
+class LocalCopies:
+    """`disk_reserve` is the free space that the Raft log needs on the same disk."""
+
+    def __init__(self, folder: Path, store: Store, storage: Storage, disk_reserve: int) -> None:
+        self._folder = folder.absolute()
+        self._store = store
+        self._storage = storage
+        self._disk_reserve = disk_reserve
+        self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
+        self._built: dict[str, tuple[object, ...]] = {}
+        self._used_at = defaultdict[str, float](time.monotonic)
+        shutil.rmtree(self._folder / STAGING, ignore_errors=True)
+
+    def current(self, row: SourceRepository) -> Path | None:
+        """Return the copy if it matches the row."""
+        self._used_at[row.id] = time.monotonic()
+        folder = self._folder / row.id
+        is_built = self._built.get(row.id) == _content(row) and (folder / "HEAD").exists()
+        return folder if is_built else None
+
+    def files_of(self, row: SourceRepository) -> list[Path]:
+        """Return the files of the copy that are also stored as objects."""
+        folder = self._folder / row.id
+        patterns = ("objects/pack/*.pack", "packed-refs", "shallow")
+        return [file for pattern in patterns for file in folder.glob(pattern)]
+
+    def free_space(self) -> int:
+        """Return the bytes that copies may still use."""
+        return max(0, shutil.disk_usage(self._folder.parent).free - self._disk_reserve)
+
+    @asynccontextmanager
+    async def staging(self) -> AsyncIterator[Path]:
+        """Yield an empty repository that is deleted afterward."""
+
+        def create() -> Path:
+            (self._folder / STAGING).mkdir(parents=True, exist_ok=True)
+            folder = Path(tempfile.mkdtemp(dir=self._folder / STAGING))
+            git_program.create(folder)
+            return folder
+
+        folder = await asyncio.to_thread(create)
+        try:
+            yield folder
+        finally:
+            await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
+
+    async def build(self, row: SourceRepository, indexed: dict[bytes, Path] | None = None) -> Path:
+        """Bring the copy up to date. `indexed` has packfiles that this node has just fetched."""
+        async with self._locks[row.id]:
+            with self._store.view() as view:
+                latest = view.get(SourceRepository, row.location)
+            if latest is None or latest.id != row.id:
+                raise NotFound("the repository was evicted")
+            if (folder := self.current(latest)) is not None:
+                return folder
+            folder = self._folder / row.id
+            present = await asyncio.to_thread(_prepare, folder)
+            for checksum in latest.packs:
+                if checksum.hex() not in present:
+                    await self._add_pack(folder, checksum, (indexed or {}).get(checksum))
+            files = {}
+            for name, stored in (("shallow", latest.shallow), ("packed-refs", latest.refs)):
+                if stored is not None:
+                    files[name] = await (await open_referenced(self._storage, stored)).read()
+            await asyncio.to_thread(_activate, folder, latest, files)
+            self._built[row.id] = _content(latest)
+            return folder
+
+    async def _add_pack(self, folder: Path, checksum: bytes, indexed: Path | None) -> None:
+        if indexed is not None:
+            await asyncio.to_thread(_move_pack, indexed, folder, checksum)
+            return
+        blob = await open_referenced(self._storage, checksum)
+        if blob.size > self.free_space():
+            raise StorageFull("this node has no room for a copy of the repository")
+        async with self.staging() as staging:
+            pack = staging / "copy.pack"
+            with await asyncio.to_thread(pack.open, "wb") as file:
+                async for chunk in blob.chunks(0, blob.size):
+                    await asyncio.to_thread(file.write, chunk)
+            await git_program.run(staging, "index-pack", str(pack))
+            await asyncio.to_thread(_move_pack, pack, folder, checksum)
+
+    async def delete_unused(self, stored: set[str]) -> None:
+        """Delete the copies that were unused for a week, or whose IDs are not `stored`."""
+        for folder in await asyncio.to_thread(lambda: list(self._folder.glob("*"))):
+            id = folder.name
+            idle_s = time.monotonic() - self._used_at[id]
+            # A repository may have been added since `stored` was read.
+            if id != STAGING and idle_s > (UNUSED_FOR_S if id in stored else 60):
+                async with self._locks[id]:
+                    self._built.pop(id, None)
+                    await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
+                del self._used_at[id]
+                if id not in stored:
+                    del self._locks[id]
+
+
+def _content(row: SourceRepository) -> tuple[object, ...]:
+    return row.refs, row.head, row.packs
+
+
+def _prepare(folder: Path) -> set[str]:
+    """Create the copy if necessary, and return the checksums of its packfiles."""
+    git_program.create(folder)
+    return {each.stem.removeprefix("pack-") for each in folder.glob("objects/pack/*.idx")}
+
+
+def _move_pack(pack: Path, folder: Path, checksum: bytes) -> None:
+    for suffix in (".pack", ".idx"):  # git uses a packfile once it has an index
+        pack.with_suffix(suffix).replace(folder / f"objects/pack/pack-{checksum.hex()}{suffix}")
+
+
+def _activate(folder: Path, row: SourceRepository, files: dict[str, bytes]) -> None:
+    for name, content in files.items():
+        git_program.replace_file(folder / name, content)
+    git_program.replace_file(folder / "HEAD", f"ref: {row.head}\n".encode())
+    needed = {f"pack-{each.hex()}" for each in row.packs}
+    for file in sorted(folder.glob("objects/pack/*")):
+        if file.stem not in needed:
+            file.unlink()

@@ -1,0 +1,85 @@
+"""Relays the git program's requests to an origin, so that the hub's outbound rules apply to them.
+
+Git would follow any redirect, resolve host names itself and download without a size limit.
+"""
+
+from __future__ import annotations
+
+import secrets
+import socket
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from aiohttp import web
+
+from hexhub.errors import BadUpstreamResponse, HubError
+from hexhub.mirror.sources.git_program import PIECE, GitFailed
+from hexhub.mirror.sources.origin import Origins
+
+LIST_REFS = "/info/refs?service=git-upload-pack"
+FETCH = "/git-upload-pack"
+HEADERS = ("Accept", "Content-Encoding", "Content-Type", "Git-Protocol")
+
+
+class OverLimit(BadUpstreamResponse):
+    """The origin sent more than the relay may receive."""
+
+
+class _Relay:
+    def __init__(self, origins: Origins, url: str, size_max: int) -> None:
+        self._origins = origins
+        self._url = url
+        self._size_max = size_max
+        self._size = 0
+        self.prefix = f"/{secrets.token_hex(16)}"
+        self.error: HubError | None = None
+
+    async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
+        path = request.raw_path.removeprefix(self.prefix)
+        if path == request.raw_path or path not in (LIST_REFS, FETCH):
+            return web.Response(status=404)
+        response = web.StreamResponse()
+        try:
+            await self._forward(request, path, response)
+        except HubError as error:
+            self.error = error
+            if not response.prepared:
+                return web.Response(status=502)
+            if request.transport is not None:
+                request.transport.abort()
+        return response
+
+    async def _forward(self, request: web.BaseRequest, path: str, to: web.StreamResponse) -> None:
+        headers = {name: request.headers[name] for name in HEADERS if name in request.headers}
+        body = await request.content.read() if path == FETCH else None
+        async with self._origins.open(self._url + path, headers, body) as response:
+            if not response.content_type.startswith("application/x-git-upload-pack-"):
+                raise BadUpstreamResponse("it is not a Git repository with the smart HTTP protocol")
+            if path == LIST_REFS:  # a renamed repository redirects only this request
+                self._url = str(response.url).partition("?")[0].removesuffix("/info/refs")
+            to.content_type = response.content_type
+            await to.prepare(request)
+            async for chunk in response.content.iter_chunked(PIECE):
+                self._size += len(chunk)
+                if self._size > self._size_max:
+                    limit = f"{self._size_max >> 20} MiB"
+                    raise OverLimit(f"it exceeds the size limit or free space of {limit}")
+                await to.write(chunk)
+
+
+@asynccontextmanager
+async def relay(origins: Origins, url: str, size_max: int) -> AsyncIterator[str]:
+    """Yield a loopback URL for a repository. A failure of git is raised as the origin's error."""
+    origins.require_online()
+    handler = _Relay(origins, url, size_max)
+    server = web.Server(handler.handle, handler_cancellation=True, auto_decompress=False)
+    runner = web.ServerRunner(server, shutdown_timeout=0.1)
+    await runner.setup()
+    try:
+        listener = socket.create_server(("127.0.0.1", 0))
+        await web.SockSite(runner, listener).start()
+        yield f"http://127.0.0.1:{listener.getsockname()[1]}{handler.prefix}"
+    except GitFailed as error:
+        raise handler.error or error from None
+    finally:
+        await runner.cleanup()

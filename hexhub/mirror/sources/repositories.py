@@ -1,0 +1,304 @@
+"""Fetches Git repositories from allowed sources into object storage, and keeps them current.
+
+A fetch runs in a staging repository that borrows the local copy's objects, so it produces one
+packfile with only the new ones. Packfiles are only added or combined, and never lose a commit.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import secrets
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import msgspec
+from cachetools import LRUCache
+
+from cluster import ClusterError
+from hexhub.derived import table_scans
+from hexhub.domain.operations import sources
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, StorageFull, Unavailable
+from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.mirror.sources import downloads, git_fetch, git_program, git_refs
+from hexhub.mirror.sources.git_copies import LocalCopies
+from hexhub.mirror.sources.git_program import GitFailed
+from hexhub.mirror.sources.git_relay import OverLimit, relay
+from hexhub.mirror.sources.origin import SIZE_MAX, TIME_MAX_S, Origins
+from hexhub.schema import SourceRepository
+from hexhub.storage import open_referenced
+
+if TYPE_CHECKING:
+    from cluster import Store
+    from hexhub.mirror.settings_override import SettingsOverride
+    from hexhub.storage import Storage
+    from hexhub.storage.spool import Spool
+
+FRESH_FOR = timedelta(seconds=30)
+PACKS_MAX = 16
+CONCURRENCY = 4
+ATTEMPTS_MAX = 3
+HISTORY_MAX = SIZE_MAX // 2
+"""A larger repository is stored shallow. The other half of the limit is for its growth."""
+COMMIT = re.compile(r"[0-9a-f]{40}")
+BRANCH = re.compile(r"refs/heads/[^\x00-\x20\x7f]{1,200}")
+DEFAULT_HEAD = "refs/heads/main"
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """What an origin or an export states about a repository, apart from its refs."""
+
+    url: OutboundUrl
+    head: str
+    at: datetime
+    shallow: bool
+    listing: bytes = b""
+    """Empty for an export, which may be older than the stored repository."""
+
+
+class SourceRepositories:
+    def __init__(
+        self,
+        store: Store,
+        storage: Storage,
+        spool: Spool,
+        origins: Origins,
+        copies: LocalCopies,
+        settings: SettingsOverride,
+        now: Callable[[], datetime],
+    ) -> None:
+        self._store = store
+        self._storage = storage
+        self._spool = spool
+        self._origins = origins
+        self.copies = copies
+        self._settings = settings
+        self._now = now
+        self._slots = asyncio.Semaphore(CONCURRENCY)
+        self._checked_at: LRUCache[str, datetime] = LRUCache(10_000)
+        self._changed: set[str] = set()
+        """Locations whose running refresh has found new refs."""
+        self.downloads = downloads.Downloads[SourceRepository](now)
+        self.builds = downloads.Downloads[Path](now)
+
+    def cached(self, url: OutboundUrl) -> SourceRepository | None:
+        """Return a stored repository. Raises NotAllowed."""
+        with self._store.view() as view:
+            sources.require_allowed(view, url)
+            return view.get(SourceRepository, url.without_git().location)
+
+    async def get(self, url: OutboundUrl) -> SourceRepository:
+        """Return a repository. A stored one is served as it is if its origin is slow or fails."""
+        row = self.cached(url)
+        if row is None:
+            return await self.refresh(url)
+        checked_at = self._checked_at.get(row.location, row.fetched_at)
+        if not timedelta() <= self._now() - checked_at < FRESH_FOR:
+            self._checked_at[row.location] = self._now()
+        elif row.location not in self._changed:
+            return row
+        with suppress(HubError, ClusterError):
+            self._origins.require_online()
+            task = self.downloads.start((row.location, None), lambda: self._refresh(url, None))
+            await asyncio.wait([task], timeout=self._settings.effective.wait_s)
+            if task.done() or row.location in self._changed:
+                return await downloads.result_of(task)
+        return row
+
+    async def refresh(self, url: OutboundUrl, commit: str | None = None) -> SourceRepository:
+        """Fetch the origin's branches and tags, and `commit` even if none of them reaches it."""
+        key = (url.without_git().location, commit)
+        return await downloads.result_of(
+            self.downloads.start(key, lambda: self._refresh(url, commit))
+        )
+
+    async def open(self, row: SourceRepository) -> Path:
+        """Return this node's copy of a repository. Raises Unavailable."""
+        if (folder := self.copies.current(row)) is not None:
+            return folder
+        task = self.builds.start((row.id, row.refs), lambda: self.copies.build(row))
+        return await downloads.result_of(task)
+
+    async def has_commit(self, row: SourceRepository, commit: str) -> bool:
+        """Whether a stored repository has a commit."""
+        folder = await self.open(row)
+        found = await git_program.run(folder, "cat-file", "--batch-check", stdin=commit.encode())
+        return found.split()[1:2] == [b"commit"]
+
+    async def _refresh(self, url: OutboundUrl, commit: str | None) -> SourceRepository:
+        with self._store.view() as view:
+            url = sources.require_allowed(view, url)
+        before, room = self.cached(url), self.copies.free_space() // 3  # staging, spool, storage
+        if before is None:
+            try:
+                return await self._fetch(url, commit, min(room, HISTORY_MAX), shallow=False)
+            except OverLimit:
+                if room < HISTORY_MAX:
+                    raise
+        shallow = before is None or before.shallow is not None
+        return await self._fetch(url, commit, min(room, SIZE_MAX), shallow=shallow)
+
+    async def _fetch(
+        self, url: OutboundUrl, commit: str | None, size_max: int, *, shallow: bool
+    ) -> SourceRepository:
+        before, location = self.cached(url), url.without_git().location
+        address = f"{url.scheme}://{before.url.partition('://')[2]}" if before else url.url
+        async with asyncio.timeout(TIME_MAX_S), relay(self._origins, address, size_max) as remote:
+            async with self.copies.staging() as staging:
+                listing = await git_fetch.list_refs(staging, remote)
+            self._checked_at[location] = self._now()
+            if before is not None and before.listing == listing.digest and commit is None:
+                return before
+            fetch = (
+                partial(git_fetch.fetch_shallow, remote=remote, listing=listing, commit=commit)
+                if shallow
+                else partial(git_fetch.fetch_history, remote=remote, commit=commit)
+            )
+            snapshot = Snapshot(url, listing.head, self._now(), shallow, listing.digest)
+            self._changed.add(location)
+            try:
+                return await self._update(snapshot, fetch)
+            finally:
+                self._changed.discard(location)
+
+    async def import_bundle(self, snapshot: Snapshot, bundle: Path) -> SourceRepository:
+        """Add the commits of an exported repository. The later state determines the refs."""
+        fetch = partial(git_fetch.fetch_bundle, bundle=bundle, shallow=snapshot.shallow)
+        return await self._update(snapshot, fetch)
+
+    async def _update(
+        self, snapshot: Snapshot, fetch: Callable[[Path], Awaitable[object]]
+    ) -> SourceRepository:
+        """Run `fetch` in a staging repository, and store the result."""
+        for _ in range(ATTEMPTS_MAX):
+            before = self.cached(snapshot.url)
+            if before is None:
+                await self._require_quota()
+            elif snapshot.shallow != (before.shallow is not None):
+                raise BadUpstreamResponse(
+                    "only one of the stored and the new copy has the history. An administrator can "
+                    f"replace it: hexhub mirror source evict {before.url}"
+                )
+            async with self._slots, self.copies.staging() as staging:
+                row, indexed = await self._stage(staging, before, snapshot, fetch)
+                if row == before or await self._store.transact(
+                    sources.record_repository, before, row
+                ):
+                    await self.copies.build(row, indexed)
+                    return row
+        raise Unavailable("other members keep updating the repository: try again")
+
+    async def _require_quota(self) -> None:
+        if not (quota := self._settings.quota):
+            return
+        rows = await table_scans.collect_rows(self._store, SourceRepository)
+        if sum(row.size for row in rows) >= quota:
+            raise StorageFull(
+                "Git repositories fill HEXHUB_MIRROR_QUOTA. An administrator can raise it, or run "
+                "hexhub mirror source evict URL",
+                3600,
+            )
+
+    async def _stage(
+        self,
+        staging: Path,
+        before: SourceRepository | None,
+        snapshot: Snapshot,
+        fetch: Callable[[Path], Awaitable[object]],
+    ) -> tuple[SourceRepository, dict[bytes, Path]]:
+        """Fetch and store the objects. Returns the new row, and its new packfiles."""
+        stored = await self._borrow(staging, before)
+        await fetch(staging)
+        fetched = await git_refs.read(staging)
+        if before is None and not (fetched.branches or fetched.tags):
+            raise NotFound("the repository is empty")
+        is_newer = before is None or bool(snapshot.listing) or snapshot.at > before.fetched_at
+        newer, older = (fetched, stored) if is_newer else (stored, fetched)
+        shallow = git_refs.shallow_file(stored, fetched) if snapshot.shallow else None
+        if shallow is not None:
+            await asyncio.to_thread((staging / "shallow").write_bytes, shallow)
+            # Unlike a fetch, unpacking a bundle does not check that the commits are complete.
+            await git_program.run(staging, "rev-list", "--quiet", "--objects", "--all")
+        refs = await git_refs.combine(staging, newer, older)
+        packs, size = (before.packs, before.size) if before else ((), 0)
+        if len(packs) >= PACKS_MAX:
+            await git_program.run(staging, "repack", "-a", "-d", "-q", "-n")
+            packs, size = (), 0
+        indexed = {}
+        for pack in await asyncio.to_thread(lambda: list(staging.glob("objects/pack/*.pack"))):
+            size += (await asyncio.to_thread(pack.stat)).st_size
+            if size > SIZE_MAX:
+                raise GitFailed(f"the repository exceeds the limit of {SIZE_MAX >> 20} MiB")
+            indexed[await self._put(_chunks(pack))] = pack
+        url = snapshot.url
+        if before is not None and not is_newer:
+            snapshot = replace(
+                snapshot, head=before.head, at=before.fetched_at, listing=before.listing
+            )
+        row = SourceRepository(
+            location=url.without_git().location,
+            id=before.id if before else secrets.token_hex(16),
+            url=before.url if before else url.url,
+            head=snapshot.head if BRANCH.fullmatch(snapshot.head) else DEFAULT_HEAD,
+            refs=await self._put(_whole(refs)),
+            shallow=None if shallow is None else await self._put(_whole(shallow)),
+            packs=tuple(dict.fromkeys((*packs, *indexed))),
+            size=size,
+            listing=snapshot.listing,
+            without_suffix=before.without_suffix if before else url == url.without_git(),
+            fetched_at=snapshot.at,
+        )
+        return row, indexed
+
+    async def _borrow(self, staging: Path, row: SourceRepository | None) -> git_refs.Refs:
+        """Give a staging repository the objects of a stored one, and return the latter's refs."""
+        if row is None:
+            return git_refs.Refs(b"", frozenset(), frozenset())
+        objects = await self.copies.build(row) / "objects"
+        packed = await (await open_referenced(self._storage, row.refs)).read()
+        await asyncio.to_thread((staging / "objects/info/alternates").write_text, str(objects))
+        await asyncio.to_thread(git_refs.restore, staging, packed)
+        stored = await git_refs.read(staging)
+        await asyncio.to_thread(git_refs.restore, staging, b"")
+        if row.shallow is not None:
+            await asyncio.to_thread(
+                (staging / "shallow").write_bytes, git_refs.shallow_file(stored)
+            )
+        return stored
+
+    async def _put(self, chunks: AsyncIterator[bytes]) -> bytes:
+        async with self._spool.take(chunks, SIZE_MAX) as spooled:
+            await self._storage.put(spooled)
+        return spooled.checksum
+
+    async def note_spelling(self, row: SourceRepository, url: OutboundUrl) -> None:
+        """Record that a project names a repository without `.git`, which needs another setting."""
+        if url == url.without_git() and not row.without_suffix:
+            changed = msgspec.structs.replace(row, without_suffix=True)
+            await self._store.transact(sources.record_repository, row, changed)
+
+    async def repair(self, row: SourceRepository) -> None:
+        """Store a repository's objects again from this node's copy, if it has one."""
+        for file in await asyncio.to_thread(self.copies.files_of, row):
+            await self._put(_chunks(file))
+
+    async def close(self) -> None:
+        """Stop the running git processes."""
+        await self.downloads.close()
+        await self.builds.close()
+
+
+async def _chunks(path: Path) -> AsyncIterator[bytes]:
+    with await asyncio.to_thread(path.open, "rb") as file:
+        while chunk := await asyncio.to_thread(file.read, 1 << 20):
+            yield chunk
+
+
+async def _whole(data: bytes) -> AsyncIterator[bytes]:
+    yield data

@@ -1,0 +1,146 @@
+"""The mirror of allowed sources: its files, Git repositories and NIFs, and their upkeep."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from cachetools import LRUCache
+
+from cluster import Change, Record
+from hexhub.derived import table_scans
+from hexhub.domain.operations import sources
+from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
+from hexhub.formats import build_downloads, outbound_url
+from hexhub.formats.build_downloads import Nif, PackageNifs
+from hexhub.mirror.sources.downloads import StillFetching
+from hexhub.mirror.sources.files import BATCH_MAX, SourceFiles
+from hexhub.mirror.sources.git_copies import LocalCopies
+from hexhub.mirror.sources.origin import Origins
+from hexhub.mirror.sources.repositories import SourceRepositories
+from hexhub.schema import AllowedSource, SourceFile, SourceRepository
+from hexhub.storage import open_referenced
+from hexhub.task_runner import Task
+
+if TYPE_CHECKING:
+    from cluster import Node
+    from hexhub.mirror.settings_override import SettingsOverride
+    from hexhub.storage import Storage
+    from hexhub.storage.spool import Spool
+
+UPKEEP_EVERY_S = 60.0
+PACKAGES_CACHED_MAX = 500
+CLIENTS_MAX = 32
+
+
+class Sources:
+    def __init__(
+        self,
+        node: Node,
+        storage: Storage,
+        spool: Spool,
+        settings: SettingsOverride,
+        *,
+        folder: Path,
+        marker: str,
+        now: Callable[[], datetime],
+    ) -> None:
+        self._node = node
+        self._store = store = node.store
+        self._storage = storage
+        self._settings = settings
+        self.origins = Origins(store, settings, marker)
+        self.files = SourceFiles(store, storage, spool, self.origins, now)
+        copies = LocalCopies(folder, store, storage, node.settings.disk_reserve)
+        self.repositories = SourceRepositories(
+            store, storage, spool, self.origins, copies, settings, now
+        )
+        self.git_clients = asyncio.Semaphore(CLIENTS_MAX)
+        """Limits the git processes that serve clients."""
+        self._nifs: LRUCache[bytes, PackageNifs] = LRUCache(PACKAGES_CACHED_MAX)
+        self._reading = asyncio.Lock()
+        store.subscribe(self._changed)
+
+    def _changed(self, change: Change) -> None:
+        if any(record in (AllowedSource, SourceFile) for record, _ in change.keys or ()):
+            self.files.downloads.forget_failures()
+            self.repositories.downloads.forget_failures()
+
+    async def nifs_of(self, tarball: bytes) -> PackageNifs:
+        """Return the NIFs of the stored Hex tarball that has this checksum."""
+        if tarball not in self._nifs:
+            async with self._reading:  # a tarball is read into memory
+                data = await (await open_referenced(self._storage, tarball)).read()
+                try:
+                    self._nifs[tarball] = await asyncio.to_thread(build_downloads.read_nifs, data)
+                except Malformed as error:
+                    raise BadUpstreamResponse(f"the package cannot be read: {error}") from None
+        return self._nifs[tarball]
+
+    async def nif(self, package: PackageNifs, nif: Nif) -> SourceFile:
+        """Return an archive that matches its package's checksum, from any URL that it may have."""
+        urls = package.urls_of(nif)
+        if not urls:
+            raise NotFound(f"the package does not state where {nif.file} is published")
+        with self._store.view() as view:
+            allowed = [url for url in urls if sources.find(view, url) is not None]
+        if not allowed:
+            raise sources.NotAllowed(urls[0])
+        errors = []
+        for url in sorted(allowed, key=lambda url: self.files.cached(url, nif.checksum) is None):
+            try:
+                return await self.files.get(url, nif.checksum)
+            except StillFetching:
+                raise
+            except HubError as error:
+                errors.append(error)
+        cause = min(errors, key=lambda each: isinstance(each, NotFound))
+        if isinstance(cause, NotFound) and urls[0] not in allowed:
+            raise sources.NotAllowed(urls[0])
+        raise cause
+
+    async def repair(self, row: Record) -> None:
+        """Replace the lost objects of a file or repository. Raises NotFound for any other row."""
+        if isinstance(row, SourceRepository):
+            await self.repositories.repair(row)
+        elif isinstance(row, SourceFile):
+            await self.files.get(outbound_url.parse_location(row.location))
+        else:
+            raise NotFound
+
+    def task(self) -> Task:
+        """Return the task that records uses, enforces the quota and deletes unused Git copies."""
+        return Task("source_upkeep", self._upkeep, UPKEEP_EVERY_S)
+
+    async def _upkeep(self) -> None:
+        repositories = await table_scans.collect_rows(self._store, SourceRepository)
+        await self.repositories.copies.delete_unused({row.id for row in repositories})
+        await self.files.record_uses()
+        quota = self._settings.quota
+        # An offline mirror could not fetch an evicted file again.
+        if quota and self._node.leading and not self._settings.effective.offline:
+            await self._evict_files(quota - sum(row.size for row in repositories))
+
+    async def _evict_files(self, size_max: int) -> None:
+        rows = await table_scans.collect_rows(self._store, SourceFile)
+
+        def select() -> list[str]:
+            size, over = 0, []
+            for row in sorted(rows, key=lambda row: row.used_at, reverse=True):
+                size += 0 if row.evicted else row.size
+                if size > size_max and not row.evicted:
+                    over.append(row.location)
+            return over
+
+        over = await asyncio.to_thread(select)
+        for start in range(0, len(over), BATCH_MAX):
+            await self._store.transact(sources.evict_for_quota, over[start : start + BATCH_MAX])
+
+    async def close(self) -> None:
+        """Cancel the downloads, and close the outbound connections."""
+        await self.files.downloads.close()
+        await self.repositories.close()
+        await self.origins.close()

@@ -1,0 +1,187 @@
+"""Operator routes for allowed sources: the list, prefetch, eviction, export and import."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from aiohttp.web import StreamResponse
+
+from hexhub.derived import table_scans
+from hexhub.domain.operations import sources
+from hexhub.errors import Invalid, Malformed, NotFound, RefusedByRule, TooLarge
+from hexhub.formats import build_downloads, outbound_url
+from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.http import blobs, bodies, parameters
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.mirror.prefetch import FileResult
+from hexhub.mirror.sources import git_program, prefetch
+from hexhub.mirror.sources.origin import SIZE_MAX
+from hexhub.mirror.sources.repositories import Snapshot
+from hexhub.schema import AllowedSource
+from hexhub.sites.operator.mirror_transfer import parse_time
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+    require_unrevoked,
+)
+from hexhub.sites.operator.specs import BYTES, Spec
+from hexhub.sites.shared import source_content
+
+routes = Routes(operator_pipeline)
+
+
+def _serialize(row: AllowedSource) -> dict[str, object]:
+    return {"url": row.url, "created_at": row.created_at}
+
+
+def _text(call: Call, name: str) -> str:
+    return str(call.parameter(name) or "")
+
+
+def _url(call: Call) -> OutboundUrl:
+    try:
+        url = outbound_url.parse(_text(call, "url"))
+    except Malformed as error:
+        raise Invalid({"url": str(error)}) from None
+    if not url.without_git().segments:
+        raise Invalid({"url": "must have a path"})
+    return url
+
+
+@routes.get("/sources", allow=READ)
+async def list_sources(call: Call) -> StreamResponse:
+    """List the allowed sources, and whether this node has the git program."""
+    with call.hub.store.view() as view:
+        rows = [_serialize(row) for row in view.scan(AllowedSource)]
+    return json_response({"sources": rows, "git_installed": git_program.is_installed()})
+
+
+@routes.post("/sources", allow=WRITE)
+@Spec(body={"url": str})
+async def allow(call: Call) -> StreamResponse:
+    """Allow a URL prefix."""
+    row = await source_content.allow(call.hub, operator_origin(call), _text(call, "url"))
+    return json_response(_serialize(row))
+
+
+@routes.post("/sources/remove", allow=WRITE)
+@Spec(body={"url": str})
+async def disallow(call: Call) -> StreamResponse:
+    """Remove an allowed source. Its content is retained, but no longer served."""
+    location = sources.parse(_text(call, "url")).location
+    row = await call.hub.store.transact(sources.disallow, operator_origin(call), location, call.now)
+    return json_response(_serialize(row))
+
+
+@routes.get("/sources/content", allow=READ)
+async def list_content(call: Call) -> StreamResponse:
+    """List the stored Git repositories and files."""
+    found = await table_scans.read_in_thread(call.hub.store, source_content.list_content)
+    return json_response(found)
+
+
+@routes.post("/sources/evict", allow=WRITE)
+@Spec(body={"url": str})
+async def evict(call: Call) -> StreamResponse:
+    """Delete the repositories, files and pins at or below a URL."""
+    count = await source_content.evict(call.hub, operator_origin(call), _text(call, "url"))
+    return json_response({"evicted": count})
+
+
+@routes.post("/sources/fetch", allow=WRITE)
+@Spec(
+    body={
+        "url": str | None,
+        "commit": str | None,
+        "package": str | None,
+        "tool": str | None,
+        "version": str | None,
+        "platforms": list[str] | None,
+    }
+)
+async def fetch(call: Call) -> StreamResponse:
+    """Prefetch a Git commit, a release's NIFs, or a tool. Repeat while a result is `pending`."""
+    hub, version, platforms = call.hub, _text(call, "version"), call.body.get("platforms") or []
+    if not isinstance(platforms, list) or any(
+        str(each) not in build_downloads.PLATFORMS for each in platforms
+    ):
+        raise Invalid({"platforms": f"must be among {', '.join(build_downloads.PLATFORMS)}"})
+    results: list[FileResult] = []
+    if name := _text(call, "package"):
+        with suppress(NotFound, RefusedByRule):  # prefetching the release reports these
+            package = await source_content.package_nifs(hub, name, version, may_read_hosted=True)
+            results = await prefetch.fetch_nifs(hub.sources, name, package, platforms)
+    elif tool := _text(call, "tool"):
+        try:
+            urls = {build_downloads.tool_url(tool, version, each): None for each in platforms}
+        except Malformed as error:
+            raise Invalid({"tool": str(error)}) from None
+        results = [await prefetch.fetch_file(hub.sources, url) for url in urls]
+    else:
+        commit = _text(call, "commit")
+        results = [await prefetch.fetch_commit(hub.sources, _text(call, "url"), commit)]
+    return json_response(results)
+
+
+@routes.get("/sources/bytes", allow=WRITE)
+@Spec(query={"url": str, "kind": str}, produces=BYTES)
+async def read(call: Call) -> StreamResponse:
+    """Return a stored file, or a stored repository as a Git bundle."""
+    hub, url = call.hub, _url(call)
+    if _text(call, "kind") != "git":
+        file = await hub.sources.files.get(url)
+        return await blobs.serve(
+            call.request, hub.storage, hub.files.small_blobs, file.checksum, {}
+        )
+    if (row := hub.sources.repositories.cached(url)) is None:
+        raise NotFound(f"{url.location} is not cached")
+    folder = await hub.sources.repositories.open(row)
+    bundle = git_program.stream(folder, "bundle", "create", "-q", "-", "--branches", "--tags")
+    return blobs.Streamed(200, {"Content-Type": BYTES}, bundle)
+
+
+@routes.post("/sources/import", allow=WRITE)
+@Spec(
+    query={
+        "url": str,
+        "kind": str,
+        "at": str,
+        "sha256": str | None,
+        "head": str | None,
+        "shallow": bool,
+    },
+    upload=True,
+    audit=True,
+)
+async def import_content(call: Call) -> StreamResponse:
+    """Import a file or a Git bundle that another hub exported. Its source must be allowed."""
+    hub, url, chunks = call.hub, _url(call), bodies.stream(call.request)
+    with hub.store.view() as view:
+        if sources.find(view, url) is None:
+            # As a 403, this would end the import of the remaining files.
+            raise Invalid({"url": str(sources.NotAllowed(url))})
+    if _text(call, "kind") != "git":
+        try:
+            checksum = bytes.fromhex(_text(call, "sha256"))
+        except ValueError:
+            raise Invalid({"sha256": "must be hexadecimal"}) from None
+        before = hub.sources.files.cached(url)
+        is_new = await hub.sources.files.add(url, chunks, exported=checksum) != before
+        return json_response(FileResult(url.url, "fetched" if is_new else "had"))
+    repositories = hub.sources.repositories
+    snapshot = Snapshot(
+        url, _text(call, "head"), parse_time(call.query.get("at")), parameters.flag(call, "shallow")
+    )
+    try:
+        async with hub.files.spool.take(chunks, SIZE_MAX) as spooled:
+            require_unrevoked(call)
+            stored = repositories.cached(url)
+            row = await repositories.import_bundle(snapshot, spooled.path.absolute())
+    except TooLarge:
+        raise Invalid({"url": f"exceeds the limit of {SIZE_MAX >> 20} MiB"}) from None
+    await repositories.note_spelling(row, url)
+    return json_response(FileResult(url.url, "had" if row == stored else "fetched"))
