@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from cluster.files import free_bytes
+from cluster.settings import CACHE_SECONDS
 from tests.cluster.chaos.fleet import Clients, Fleet, Refused, Silent, fleet
 
 pytestmark = pytest.mark.release
@@ -169,6 +170,7 @@ async def test_a_full_disk_stops_one_member_and_nobody_else(tmp_path: Path) -> N
             await clients.go_on()
             if mounted:
                 ballast(tmp_path / "n0", 8 << 20)
+                await asyncio.sleep(2 * CACHE_SECONDS)  # the member caches its last disk check
                 with pytest.raises(Refused, match="DiskFull"):
                     await members.ask("n0", "add", "c", "notes", "no room")
                 await clients.go_on()
