@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -19,7 +19,6 @@ from hexhub.mirror import repository_check
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.mirror.upstream import Upstream, UpstreamSettings
-from hexhub.mirror.verified_files import checksum_of
 from hexhub.schema import PUBLIC, NamedUpstream
 from hexhub.task_runner import Task, TaskRunner
 
@@ -41,6 +40,17 @@ class OpenUpstream:
     key: str | None = field(repr=False)
     """The vendor's key; None if there is none, or if it cannot be decrypted."""
     mirror: Mirror
+
+    async def has_package(self, name: str) -> bool:
+        """Whether the upstream is known to have a package, without a request."""
+        if not upstreams.PACKAGE_NAME.fullmatch(name):
+            return False
+        if name in self.row.packages or self.mirror.copies.get(f"packages/{name}") is not None:
+            return True
+        names = self.mirror.copies.get("names")
+        with suppress(HubError):
+            return names is not None and name in await self.mirror.verified.read_list(names)
+        return False
 
 
 class Services(Protocol):
@@ -112,26 +122,8 @@ class NamedUpstreams:
             allowed=outbound.is_not_link_local,
         )
 
-    async def find_release(
-        self, name: str, version: str, checksum: str | None, may_see: Callable[[str], bool]
-    ) -> str | None:
-        """Return the upstream of a release in a rebar.lock, which names no repository.
-
-        Only upstreams that are known to have the package are queried.
-        """
-        for each in self:
-            if not may_see(each.row.organization) or not await _has_package(each, name):
-                continue
-            package = None
-            with suppress(HubError):
-                package = (await each.mirror.package(name, trust_lists=True))[1]
-            signed = checksum_of(package, version)
-            if signed is not None and checksum in (None, signed.hex()):
-                return each.row.name
-        return None
-
     async def _is_known_elsewhere(self, upstream: str, name: str) -> bool:
-        return any([await _has_package(each, name) for each in self if each.row.name != upstream])
+        return any([await each.has_package(name) for each in self if each.row.name != upstream])
 
     def _on_change(self, change: Change) -> None:
         if change.keys is None or any(record is NamedUpstream for record, _ in change.keys):
@@ -260,14 +252,3 @@ class NamedUpstreams:
 def _identity(row: NamedUpstream, key: str | None) -> tuple[object, ...]:
     """The values that a `Mirror` is built with."""
     return row.url, row.public_key, row.created_at, key
-
-
-async def _has_package(upstream: OpenUpstream, name: str) -> bool:
-    """Whether an upstream is known to have a package, without a request."""
-    mirror = upstream.mirror
-    if name in upstream.row.packages or mirror.copies.get(f"packages/{name}") is not None:
-        return True
-    names = mirror.copies.get("names")
-    with suppress(HubError):
-        return names is not None and name in await mirror.verified.read_list(names)
-    return False

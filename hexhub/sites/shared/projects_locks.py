@@ -19,7 +19,6 @@ from cluster import View
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
-from hexhub.domain.operations import upstreams
 from hexhub.domain.projects import lock_repositories, project_alerts, projects
 from hexhub.domain.projects.lock_findings import (
     NO_ACCESS,
@@ -33,6 +32,7 @@ from hexhub.formats.lockfile import ExternalDependency, Lock, LockedRelease
 from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.hub import Hub
+from hexhub.repositories import lock_upstreams
 from hexhub.schema import PUBLIC, Membership, Organization, ProjectLock, ProjectRelease
 from hexhub.sites.shared import projects_git
 from hexhub.sites.shared.lock_reports import Report
@@ -139,23 +139,13 @@ async def identify(
     except Malformed as error:
         raise BadRequest(str(error)) from None
     releases = await _with_repositories(hub, lock, repositories)
-    if lock.kind == "rebar.lock" and any(hub.upstreams):
-        releases = [await _with_upstream(hub, each, may_see) for each in releases]
+    upstreams = [each for each in hub.upstreams if may_see(each.row.organization)]
+    if lock.kind == "rebar.lock" and upstreams:
+        releases = await lock_upstreams.infer(hub.store, releases, upstreams, hub.mirror)
     for each in from_git:
         releases.append(await projects_git.verify(hub, each, may_see))
         await asyncio.sleep(0)
     return Lock(lock.kind, tuple(releases), external)
-
-
-async def _with_upstream(
-    hub: Hub, locked: LockedRelease, may_see: Callable[[str], bool]
-) -> LockedRelease:
-    """Attribute an entry of a rebar.lock to the named upstream that has it, if any."""
-    await asyncio.sleep(0)
-    if locked.repository != PUBLIC or not upstreams.PACKAGE_NAME.fullmatch(locked.name):
-        return locked
-    name = await hub.upstreams.find_release(locked.name, locked.version, locked.checksum, may_see)
-    return replace(locked, repository=name or PUBLIC)
 
 
 async def _mark_inaccessible(

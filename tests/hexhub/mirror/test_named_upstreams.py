@@ -153,6 +153,43 @@ async def test_lock_check_reports_a_vendor_retirement_only_to_the_organization(w
     assert world.public.count("oban_pro") == 0
 
 
+async def check_rebar_lock(world, lock=REBAR_LOCK):
+    return await world.mara.post("/api/check?fail=high", data=lock.encode())
+
+
+async def test_gate_fails_for_a_wrong_vendor_checksum_in_a_rebar_lock(world):
+    await world.fetch()
+    report = await check_rebar_lock(world, REBAR_LOCK.replace(CHECKSUM, "ab" * 32))
+    assert report.status == 422
+    assert b'"checksum"' in report.body
+
+
+async def test_gate_is_incomplete_for_a_rebar_lock_while_the_vendor_is_down(world):
+    await world.fetch("names")
+    world.vendor.statuses[f"/{ENTRY}"] = 500
+    assert (await check_rebar_lock(world)).status == 503
+
+
+async def test_gate_finds_a_package_that_the_cached_vendor_list_lacks(world):
+    await world.fetch("names")
+    added = package("oban_new", "1.0.0")
+    world.vendor.add(added, retired="leaks tokens")
+    world.vendor.build()
+    world.hub.clock.ahead = timedelta(minutes=1)
+    lock = REBAR_LOCK.replace("oban_pro", "oban_new")
+    lock = lock.replace(CHECKSUM, hashlib.sha256(added).hexdigest())
+    assert b"leaks tokens" in (await check_rebar_lock(world, lock)).body
+    assert world.public.count("oban_new") == 0
+
+
+@pytest.mark.parametrize("is_copy", [True, False])
+async def test_release_in_both_repositories_is_public_unless_its_checksum_differs(world, is_copy):
+    world.public.add(PRO if is_copy else package("oban_pro", "1.0.0"), retired="leaks tokens")
+    world.public.build()
+    await world.fetch()
+    assert (await check_rebar_lock(world)).status == (422 if is_copy else 200)
+
+
 async def test_removal_deletes_every_row_and_ignores_a_late_download(world):
     await world.fetch()
     store, old = world.hub.hub.store, world.mirror
