@@ -23,6 +23,7 @@ from hexhub.cli.mirror import (
     FETCH_TIMEOUT_S,
     file_result,
     format_size,
+    is_public_disabled,
     label_results,
     mirror,
     progress,
@@ -65,7 +66,7 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
     """
     named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
     sources = source_requests.exportable(options)
-    is_skipped = (named or sources) and _is_disabled(options)
+    is_skipped = (named or sources) and is_public_disabled(options)
     sections = {PUBLIC: {"files": []} if is_skipped else _section(options)}
     sections |= {name: _section(options, name) for name in named}
     manifest: dict[str, Any] = {"format": 1, **sections[PUBLIC]}
@@ -105,12 +106,6 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
         click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
     listed = [row | {"reason": row["why"]} for row in stale]
     show({"files": len(rows), "bytes": size, "stale": listed}, as_json, text)
-
-
-def _is_disabled(options: Options) -> bool:
-    """Whether the public mirror is disabled. Other upstreams work without it."""
-    with options.open("GET", "/mirror/kept", query={"per_page": "1"}, check=False) as response:
-        return response.status == 422
 
 
 def _folder(upstream: str) -> str:

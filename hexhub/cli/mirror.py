@@ -51,6 +51,12 @@ def select_upstream(options: Options, name: str | None) -> dict[str, str]:
     return {"upstream": named_upstreams.find(options, str(name))["name"]}
 
 
+def is_public_disabled(options: Options) -> bool:
+    """Whether the public mirror is disabled. Other upstreams work without it."""
+    with options.open("GET", "/mirror/kept", query={"per_page": "1"}, check=False) as response:
+        return response.status == 422
+
+
 @click.group("mirror", cls=CommandGroup)
 def mirror() -> None:
     """Manage the cache of upstream packages."""
@@ -106,11 +112,15 @@ def mirror_add(
     with_sources = upstream is None and (bool(tools) or source_requests.has_sources(options))
     selected = select_upstream(options, upstream).get("upstream", PUBLIC)
     named = [row["name"] for row in named_upstreams.list_all(options)] if locks else []
-    wanted, results = _locked_releases(options, locks, named, upstream and selected)
+    wanted, results = _locked_releases(options, locks, named, [selected] if upstream else [])
+    used = dict.fromkeys((selected, *(each.repository for each in wanted)))
+    if len(used) > 1 and not packages and is_public_disabled(options):
+        del used[PUBLIC]
+        wanted, results = _locked_releases(options, locks, named, list(used))
     if not with_sources:
         external = (each for path in locks for each in read_lock(path).other)
         results += [file_result(each, "skipped", "it is not a Hex package") for each in external]
-    for name in dict.fromkeys((selected, *(each.repository for each in wanted))):
+    for name in used:
         query = upstream_query(name)
         lists = options.request("POST", "/mirror/lists", query=query, timeout_s=FETCH_TIMEOUT_S)
         results += label_results(name, lists)
@@ -194,7 +204,7 @@ def _fetch(options: Options, each: LockedRelease, docs: bool) -> list[dict[str, 
 
 
 def _locked_releases(
-    options: Options, locks: Iterable[str], named: list[str], only: str | None
+    options: Options, locks: Iterable[str], named: list[str], only: list[str]
 ) -> tuple[list[LockedRelease], list[dict[str, Any]]]:
     """Return the releases to fetch, and the entries that the mirrors cannot serve."""
     wanted, skipped = [], []
@@ -207,7 +217,7 @@ def _locked_releases(
         for each in lock.releases:
             name = inferred.get(each.name, each.organization)
             repository = name if name in named else each.repository
-            if repository in ([only] if only else [PUBLIC, *named]):
+            if repository in (only or [PUBLIC, *named]):
                 wanted.append(replace(each, repository=repository))
             else:
                 why = f"it belongs to the repository {repository}"

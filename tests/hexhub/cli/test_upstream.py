@@ -121,6 +121,16 @@ async def test_prefetch_uses_the_upstream_of_each_locked_release(world, lock):
     assert world.public.count("oban_pro") == 0
 
 
+async def test_prefetch_skips_public_packages_if_their_mirror_is_disabled(tmp_path, upstream_keys):
+    lock = tmp_path / "mix.lock"
+    lock.write_text(MIX_LOCK[:-1] + ', "jason": {:hex, :jason, "1.0.0", "", [:mix], [], "hexpm"}}')
+    async with with_vendor(tmp_path, upstream_keys[0], upstream_enabled="false") as world:
+        await world.add()
+        result = await value(world.node, "mirror", "add", "--lock", str(lock))
+        assert result["skipped"] == 1
+        assert world.mirror.copies.get(TARBALL) is not None
+
+
 async def test_export_has_a_vendor_only_on_request_and_imports_offline(world, upstream_keys):
     await world.add()
     await world.fetch()
