@@ -616,7 +616,10 @@ class FileCache:
         if isinstance(error, BadUpstreamResponse):
             self.answers["refused"] += 1
             structlog.get_logger().warning(
-                "upstream response rejected", path=path, reason=str(error)
+                "upstream response rejected",
+                upstream=self.upstream_name,
+                path=path,
+                reason=str(error),
             )
 
     def _has_failed(self, path: str) -> HubError | None:

@@ -10,6 +10,7 @@ from hexhub.domain.operations import mirror_settings, secret_rotation, upstreams
 from hexhub.domain.operations.cached_files import with_path
 from hexhub.formats import registry as wire, signing_key
 from hexhub.schema import CachedFile, CachedFileUse, NamedUpstream
+from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, with_vendor
@@ -151,6 +152,18 @@ async def test_lock_check_reports_a_vendor_retirement_only_to_the_organization(w
     assert b"no_access" in hidden.body
     assert b"leaks tokens" not in hidden.body
     assert world.public.count("oban_pro") == 0
+
+
+async def test_project_page_has_no_link_to_a_vendor_package(world):
+    password, browser = "correct horse battery", Browser(world.hub)
+    lena = await world.hub.user("lena", password=password)
+    await world.hub.organization("globex", lena)
+    assert (await world.node("upstream", "set", "oban", "--org", "globex")).code == 0
+    await lena.put("/api/orgs/globex/projects/shop/lock", data=MIX_LOCK.encode())
+    await browser.sign_in("lena", password)
+    page = (await browser.get("/orgs/globex/projects/shop")).answer.body.decode()
+    assert "oban_pro" in page
+    assert "/packages/oban/" not in page
 
 
 async def check_rebar_lock(world, lock=REBAR_LOCK):
