@@ -69,7 +69,10 @@ async def _select(
         status = await public.releases.lookup(name, version, locked.checksum)
         if status.release is not None and _matches(locked, status.release.outer_checksum):
             return PUBLIC
-        may_be_public = may_be_public or status.state is not State.ABSENT
+        if status.state is State.UNDETERMINED and status.package is None:
+            may_be_public = may_be_public or not await _is_unlisted(public, name)
+        else:
+            may_be_public = may_be_public or status.state is not State.ABSENT
     if not may_be_public and len(mirrors) == 1:
         return mirrors[0].upstream.name
     possible = []
@@ -80,6 +83,14 @@ async def _select(
         if status.state is not State.ABSENT:
             possible.append(mirror)
     return PUBLIC if may_be_public else (possible or mirrors)[0].upstream.name
+
+
+async def _is_unlisted(mirror: Mirror, name: str) -> bool:
+    """Whether the cached list lacks a name. An offline hub never has better evidence."""
+    names = mirror.copies.get("names")
+    with suppress(HubError):
+        return names is not None and name not in await mirror.verified.read_list(names)
+    return False
 
 
 def _matches(locked: LockedRelease, checksum: bytes | None) -> bool:

@@ -170,11 +170,16 @@ async def check_rebar_lock(world, lock=REBAR_LOCK):
     return await world.mara.post("/api/check?fail=high", data=lock.encode())
 
 
-async def test_gate_fails_for_a_wrong_vendor_checksum_in_a_rebar_lock(world):
+@pytest.mark.parametrize("paused", [False, True])
+async def test_gate_fails_for_a_wrong_vendor_checksum_in_a_rebar_lock(world, paused):
     await world.fetch()
+    assert (await world.mara.get("/names")).status == 200
+    hub, settings = world.hub.hub, mirror_settings.MirrorSettings(paused=paused)
+    await hub.store.transact(mirror_settings.put, OPERATOR, settings, hub.now())
+    world.hub.clock.ahead = timedelta(hours=1)
     report = await check_rebar_lock(world, REBAR_LOCK.replace(CHECKSUM, "ab" * 32))
     assert report.status == 422
-    assert b'"checksum"' in report.body
+    assert b"the locked checksum differs" in report.body
 
 
 async def test_gate_is_incomplete_for_a_rebar_lock_while_the_vendor_is_down(world):
