@@ -179,12 +179,17 @@ def content(bench: Bench) -> Iterator[list[str]]:
         UPSTREAM_URL=node.url,
         UPSTREAM_PUBLIC_KEY_FILE=str(pem),
     )
-    for kind, server, prefix in (
-        ("public", node, ""),
-        ("private", node, PRIVATE),
-        ("mirrored", mirror, ""),
+    customer_key, license = mirror.key(), bench.folder / "license"
+    license.write_text(key)
+    mirror.run("org", "create", "customer", "--admin", "bench")
+    options = ("--org=customer", f"--public-key={pem}", f"--key-file={license}")
+    mirror.run("upstream", "add", "acme", node.url + PRIVATE, *options)
+    for kind, server, prefix, keys in (
+        ("public", node, "", []),
+        ("private", node, PRIVATE, [key]),
+        ("mirrored", mirror, "", []),
+        ("vendor", mirror, "/upstreams/acme", [customer_key]),
     ):
-        keys = [key] if prefix else []
         registry, tarballs = ([prefix + path for path in each] for each in (REGISTRY, TARBALLS))
         peer = bench.nginx(server, registry + tarballs, *keys)
         load = requests(registry, keys=keys)

@@ -112,9 +112,11 @@ def mirror_add(
     with_sources = upstream is None and (bool(tools) or source_requests.has_sources(options))
     selected = select_upstream(options, upstream).get("upstream", PUBLIC)
     named = [row["name"] for row in named_upstreams.list_all(options)] if locks else []
-    wanted, results = _locked_releases(options, locks, named, [selected] if upstream else [])
+    wanted, results = _locked_releases(
+        options, locks, named, [selected] if upstream else [PUBLIC, *named]
+    )
     used = dict.fromkeys((selected, *(each.repository for each in wanted)))
-    if len(used) > 1 and not packages and is_public_disabled(options):
+    if (len(used) > 1 or with_sources) and not packages and is_public_disabled(options):
         del used[PUBLIC]
         wanted, results = _locked_releases(options, locks, named, list(used))
     if not with_sources:
@@ -204,7 +206,7 @@ def _fetch(options: Options, each: LockedRelease, docs: bool) -> list[dict[str, 
 
 
 def _locked_releases(
-    options: Options, locks: Iterable[str], named: list[str], only: list[str]
+    options: Options, locks: Iterable[str], named: list[str], served: list[str]
 ) -> tuple[list[LockedRelease], list[dict[str, Any]]]:
     """Return the releases to fetch, and the entries that the mirrors cannot serve."""
     wanted, skipped = [], []
@@ -217,7 +219,7 @@ def _locked_releases(
         for each in lock.releases:
             name = inferred.get(each.name, each.organization)
             repository = name if name in named else each.repository
-            if repository in (only or [PUBLIC, *named]):
+            if repository in served:
                 wanted.append(replace(each, repository=repository))
             else:
                 why = f"it belongs to the repository {repository}"

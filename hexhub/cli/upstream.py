@@ -185,9 +185,9 @@ def check_upstreams(options: Options) -> Iterator[Finding]:
     for row in tested:
         name, outcome = row["name"], row["test"]
         about = f"upstream {name}"
-        if outcome["status"] != "failed":
+        if outcome["status"] in ("ok", "skipped"):
             yield Finding(about, "ok", outcome["message"])
-        elif outcome["field"] == "url":
+        elif outcome["status"] == "unreachable":
             yield Finding(about, "note", outcome["message"], f"check {row['url']}")
         else:
             option = "--key-file FILE" if outcome["field"] == "key" else "--help"

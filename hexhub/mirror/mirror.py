@@ -82,8 +82,8 @@ class Mirror:
         self.active_rules = active_rules
         self.quota = 0
         """Bytes of cached tarballs and documentation; 0 for no limit."""
-        self.may_evict: Callable[[], Awaitable[bool]] | None = None
-        """Tests whether evicted files could be downloaded again."""
+        self.can_download: Callable[[str], Awaitable[bool]] | None = None
+        """Tests whether a vendor's license still covers a package, before the quota evicts it."""
         self._store = store
         self._storage = storage
         self.names = PrivateNames(self, store)
@@ -351,8 +351,11 @@ class Mirror:
         if not self.quota or self.upstream.settings.offline:
             return
         rows = await self.files_to_evict(self.quota)
-        if rows and (self.may_evict is None or await self.may_evict()):
-            self.evict(rows)
+        if self.can_download is not None:
+            names = {row.path: row.path.partition("/")[2].partition("-")[0] for row in rows}
+            covered = {name for name in set(names.values()) if await self.can_download(name)}
+            rows = [row for row in rows if names[row.path] in covered]
+        self.evict(rows)
 
     async def close(self) -> None:
         """Cancel downloads, flush the cache index and close the upstream connections."""

@@ -41,6 +41,16 @@ class OpenUpstream:
     """The vendor's key; None if there is none, or if it cannot be decrypted."""
     mirror: Mirror
 
+    async def names(self) -> list[str]:
+        """Return the upstream's own name and those of its known packages, without a request."""
+        found, copies = [self.row.name, *self.row.packages], self.mirror.copies
+        async for rows in copies.batches("packages/"):
+            found += [row.path.removeprefix("packages/") for row in rows]
+        with suppress(HubError):
+            if (names := copies.get("names")) is not None:
+                found += await self.mirror.verified.read_list(names)
+        return found
+
     async def has_package(self, name: str) -> bool:
         """Whether the upstream is known to have a package, without a request."""
         if not upstreams.PACKAGE_NAME.fullmatch(name):
@@ -83,6 +93,7 @@ class NamedUpstreams:
         self._changed = asyncio.Event()
         if public is not None:
             public.names.is_known_elsewhere = partial(self._is_known_elsewhere, PUBLIC)
+            public.names.names_elsewhere = self._known_names
         self._unsubscribe = store.subscribe(self._on_change)
         self._reconcile()
 
@@ -123,7 +134,11 @@ class NamedUpstreams:
         )
 
     async def _is_known_elsewhere(self, upstream: str, name: str) -> bool:
-        return any([await each.has_package(name) for each in self if each.row.name != upstream])
+        others = (each for each in self if each.row.name != upstream)
+        return any([await each.has_package(one) for each in others for one in {name, name.lower()}])
+
+    async def _known_names(self) -> list[str]:
+        return [name.lower() for each in self for name in await each.names()]
 
     def _on_change(self, change: Change) -> None:
         if change.keys is None or any(record is NamedUpstream for record, _ in change.keys):
@@ -161,7 +176,7 @@ class NamedUpstreams:
         public_key = signing_key.load_public_key(row.public_key.encode())
         mirror = self._services.open_mirror(self._settings_for(row.name, row.url, key), public_key)
         mirror.names.is_known_elsewhere = partial(self._is_known_elsewhere, row.name)
-        mirror.may_evict = partial(self._can_download, row.name)
+        mirror.can_download = partial(self._can_download, row.name)
         self._defaults.attach(mirror)
         return OpenUpstream(row, key, mirror)
 
@@ -172,13 +187,19 @@ class NamedUpstreams:
             async for rows in found.mirror.copies.batches("tarballs/"):
                 files = (each.path.removeprefix("tarballs/") for each in rows)
                 packages |= dict.fromkeys(file.partition("-")[0] for file in files)
+        return await self._test(row, key, list(packages))
+
+    async def _test(
+        self, row: NamedUpstream, key: str | None, packages: list[str]
+    ) -> repository_check.Outcome:
         public_key = signing_key.load_public_key(row.public_key.encode())
         async with self.connect(row.name, row.url, key) as upstream:
-            return await repository_check.run(upstream, public_key, list(packages))
+            return await repository_check.run(upstream, public_key, packages)
 
-    async def _can_download(self, name: str) -> bool:
-        found = self.get(name)
-        return found is not None and (await self.check(found.row, found.key)).status == "ok"
+    async def _can_download(self, name: str, package: str) -> bool:
+        if (found := self.get(name)) is None:
+            return False
+        return (await self._test(found.row, found.key, [package])).status == "ok"
 
     def _retire(self, old: OpenUpstream) -> None:
         mirror = old.mirror

@@ -30,6 +30,8 @@ class PrivateNames:
         """The log history whose former names are complete."""
         self.is_known_elsewhere: Callable[[str], Awaitable[bool]] = _never
         """Whether a named upstream other than this one has a package of this name."""
+        self.names_elsewhere: Callable[[], Awaitable[list[str]]] = _no_names
+        """The names of all named upstreams and their packages."""
         self.declared: frozenset[str] = frozenset()
         """The packages that an administrator declared this named upstream to have."""
 
@@ -61,7 +63,7 @@ class PrivateNames:
     async def leaks_private_name(self, text: str) -> bool:
         """Whether forwarding a search would leak a local package name or an organization name.
 
-        Substrings of hosted and former names count, unless they also occur in an upstream name.
+        Substrings of hosted, former and vendor names count, unless a public name has them too.
         """
         mirror, text = self._mirror, text.lower()
         words = set(re.findall("[a-z0-9_]+", text))
@@ -70,11 +72,8 @@ class PrivateNames:
                 return True
             named = [row.name for row in view.scan(Organization) if _mentions(text, row.name)]
             ours = [*mirror.own_names, *(row.name for row in view.scan(FormerName))]
-        parts = [
-            word
-            for word in words
-            if any(word in name for name in ours) or await self.is_known_elsewhere(word)
-        ]
+        ours += await self.names_elsewhere()
+        parts = [word for word in words if any(word in name for name in ours)]
         if not named and not parts:
             return False
         for newer_than in (None, mirror.now()):  # revalidate, as the package may be new upstream
@@ -201,6 +200,10 @@ class PrivateNames:
 
 async def _never(_name: str) -> bool:
     return False
+
+
+async def _no_names() -> list[str]:
+    return []
 
 
 def _log_clash(repository: str, name: str) -> None:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import TYPE_CHECKING, Literal, TypeVar
 
-from hexhub.errors import BadUpstreamResponse, HubError, Invalid, Malformed, NotFound
+from hexhub.errors import BadUpstreamResponse, HubError, Invalid, Malformed, NotFound, Unreachable
 from hexhub.formats import registry as wire, registry_chunks, resource_path, signing_key
 from hexhub.formats.tarball import TARBALL_SIZE_MAX
 from hexhub.mirror import verification
@@ -32,7 +32,7 @@ PACKAGES_TRIED = 3
 class Outcome:
     """The result of a test. `field` names the setting that is probably wrong."""
 
-    status: Literal["ok", "failed", "skipped"]
+    status: Literal["ok", "failed", "unreachable", "skipped"]
     message: str
     field: str = ""
 
@@ -52,8 +52,10 @@ async def run(upstream: Upstream, key: RSAPublicKey, packages: Sequence[str]) ->
             return Outcome("ok", await _verify_any(upstream, key, packages))
     except _Failure as failure:
         return Outcome("failed", str(failure), failure.field)
+    except Unreachable as error:
+        return Outcome("unreachable", str(error), "url")
     except TimeoutError:
-        return Outcome("failed", f"no complete response within {TIMEOUT_S:.0f} seconds", "url")
+        return Outcome("unreachable", f"no complete response within {TIMEOUT_S:.0f} seconds", "url")
 
 
 async def _verify_any(upstream: Upstream, key: RSAPublicKey, packages: Sequence[str]) -> str:
@@ -126,7 +128,7 @@ async def _verify_release(upstream: Upstream, key: RSAPublicKey, name: str) -> s
 def _payload(fetched: Fetched, key: RSAPublicKey) -> bytes:
     body = fetched.read()
     if not body.startswith(b"\x1f\x8b"):
-        raise _Failure("url", "the response is not a Hex registry file: check the URL")
+        raise _Failure("url", "the response is not a Hex registry file: check the URL and the key")
     try:
         return verification.verify_signature(body, key)
     except BadUpstreamResponse as error:
@@ -142,14 +144,14 @@ def _require_name(upstream: Upstream, signed: str) -> None:
 
 
 async def _fetch(upstream: Upstream, path: str, read: Callable[[Fetched], T], size_max: int) -> T:
-    """Raises NotFound and KeyRejected, which the caller explains, and _Failure."""
+    """Raises _Failure, and NotFound, KeyRejected and Unreachable, which the caller explains."""
 
     async def take(fetched: Fetched) -> tuple[T]:
         return (await asyncio.to_thread(read, fetched),)
 
     try:
         found = await upstream.fetch("repo", path, take, size_max=size_max)
-    except (NotFound, KeyRejected):
+    except (NotFound, KeyRejected, Unreachable):
         raise
     except HubError as error:
         raise _Failure("url", str(error)) from None
@@ -179,7 +181,7 @@ async def fetch_public_key(upstream: Upstream, fingerprint: str) -> RSAPublicKey
             continue
         except KeyRejected as error:
             raise Invalid({"key": str(_key_failure(upstream, f"status {error.status}"))}) from None
-        except (_Failure, TimeoutError) as error:
+        except (_Failure, Unreachable, TimeoutError) as error:
             raise Invalid({"url": str(error) or "the upstream did not respond"}) from None
         if (served := signing_key.fingerprint(key)) != fingerprint:
             problem = (

@@ -96,7 +96,7 @@ async def _prepare(
     if request.skip_test or only_access:
         return edit, NOT_TESTED
     outcome = await hub.upstreams.check(row, key)
-    if outcome.status == "failed":
+    if outcome.status in ("failed", "unreachable"):
         raise Invalid({outcome.field: outcome.message})
     return edit, outcome
 

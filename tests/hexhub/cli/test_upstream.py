@@ -100,6 +100,9 @@ async def test_doctor_reports_an_expired_license_and_an_outage_differently(world
     assert (await finding()).level == "ok"
     world.vendor.statuses["/names"] = 503
     assert (await finding()).level == "note"
+    del world.vendor.statuses["/names"]
+    world.vendor.files["/names"] = b"<html>Sign in"
+    assert (await finding()).level == "bad"
     world.vendor.secret = "renewed"
     expired = await finding()
     assert (expired.level, expired.fix) == ("bad", "hexhub upstream set oban --key-file FILE")

@@ -105,19 +105,26 @@ async def test_expired_license_leaves_cached_files_and_is_not_evicted_by_the_quo
     assert (await world.fetch(ENTRY)).status == 200
 
 
-async def test_quota_evicts_while_the_license_is_valid(world):
+async def test_quota_evicts_only_the_packages_that_the_license_still_covers(world):
+    world.vendor.add(package("oban_web"))
+    world.vendor.build()
     await world.fetch()
+    await world.fetch("tarballs/oban_web-1.0.0.tar")
+    world.vendor.statuses["/tarballs/oban_web-1.0.0.tar"] = 403
     world.mirror.quota = 1
     await next(task for task in world.mirror.tasks() if task.name == "mirror_quota/oban").step()
-    assert [row.path for row in world.mirror.copies.all()] == [ENTRY]
+    assert world.mirror.copies.get(TARBALL) is None
+    assert world.mirror.copies.tarballs("oban_web")
 
 
 async def test_vendor_names_are_neither_served_publicly_nor_sent_to_the_public_upstream(world):
     await world.fetch()
     for path in (ENTRY, TARBALL, f"repo/{ENTRY}", f"api/{ENTRY}", "docs/oban_pro-1.0.0.tar.gz"):
         assert (await world.mara.get(f"/{path}")).status == 404
-    assert await world.hub.hub.mirror.names.leaks_private_name("oban_pro")
-    assert world.public.count("oban_pro") == 0
+    for text in ("oban_pro", "oban_pr", "Oban"):
+        assert await world.hub.hub.mirror.names.leaks_private_name(text)
+    assert (await world.mara.get("/packages/Oban_pro")).status == 404
+    assert world.public.count("ban_pro") == 0
 
 
 async def test_vendor_cannot_hide_a_public_package_and_reservations_do_not_hide_its_own(world):

@@ -140,3 +140,10 @@ async def test_missing_git_program_is_explained(world, monkeypatch):
     monkeypatch.setenv("PATH", "")
     response = await world.get("acme/lib.git/info/refs?service=git-upload-pack")
     assert (response.status, b"git program is not installed" in response.body) == (503, True)
+
+
+async def test_prefetch_works_without_the_public_mirror(world):
+    commit = world.origin.repository("acme/lib").commit({"a": b""})
+    lock = world.folder / "mix.lock"
+    lock.write_text(f'%{{"lib": {{:git, "{world.origin.url}/acme/lib.git", "{commit}", []}}}}')
+    assert (await world.run("mirror", "add", "--lock", str(lock)))["fetched"] == 1
