@@ -75,7 +75,12 @@ defmodule HexHub.Install do
       user_cache("rustler_precompiled/precompiled_nifs")
   end
 
-  defp cache("elixir_make"), do: System.get_env("ELIXIR_MAKE_CACHE_DIR") || user_cache("elixir_make")
+  # Before 0.9, elixir_make has no directory of its own in the user's cache.
+  defp cache("elixir_make") do
+    entry = Mix.Dep.Lock.read()[:elixir_make]
+    old? = entry && elem(entry, 0) == :hex && Version.match?(elem(entry, 2), "< 0.9.0")
+    System.get_env("ELIXIR_MAKE_CACHE_DIR") || user_cache(if old?, do: "", else: "elixir_make")
+  end
 
   defp user_cache(name) do
     :filename.basedir(:user_cache, name, if(System.get_env("MIX_XDG"), do: %{os: :linux}, else: %{}))

@@ -1,10 +1,12 @@
 """NIFs and tools: their URLs, verification, and `mirror add --lock`."""
 
+import asyncio
 import hashlib
 
 import pytest
 
 from hexhub.formats import build_downloads
+from tests.end_to_end.mix import Mix, write_project
 from tests.hexhub.mirror.sources.world import with_source
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
@@ -91,6 +93,23 @@ async def test_signed_checksum_decides_even_against_an_earlier_pin(world):
     world.wait()
     assert (await world.hub.nobody.get(path)).body == LINUX.encode()
     assert (await world.get(f"{RELEASES[1:]}/{LINUX}")).body == LINUX.encode()
+
+
+@pytest.mark.mix
+async def test_installer_uses_the_cache_directory_of_an_old_elixir_make(world):
+    package = nif_package(f"{world.origin.url}/acme/fast", file="checksum.exs")
+    assert (await (await world.hub.user("mara")).publish(package)).status == 201
+    project = write_project(world.folder, "shop", "1.0.0", "[]")
+    (project / "mix.lock").write_bytes(mix_lock({"fast": "1.0.0", "elixir_make": "0.8.4"}))
+    (project / "deps/fast").mkdir(parents=True)
+    checksum = f'"{LINUX}" => "sha256:{hashlib.sha256(LINUX.encode()).hexdigest()}"'
+    (project / "deps/fast/checksum.exs").write_text(f"%{{{checksum}}}")
+    world.origin.files[f"{RELEASES}/{LINUX}"] = LINUX.encode()
+    script = (await world.hub.nobody.get("/sources/-/install.exs")).body
+    (project / "install.exs").write_bytes(script.replace(b"#{platform()}", b"linux-x64"))
+    mix = Mix(world.folder / "home", {"MIX_XDG": "1"})
+    await asyncio.to_thread(mix.shell, project, "elixir install.exs")
+    assert (world.folder / "home/.cache" / LINUX).read_bytes() == LINUX.encode()
 
 
 async def test_prefetch_lists_what_the_build_would_download_elsewhere(tmp_path):
