@@ -23,6 +23,8 @@ PLATFORMS = {
 """The architecture and system in the target triples of each platform."""
 TOOLS = ("esbuild", "tailwind", "dart_sass", "bun")
 OTHER_DOWNLOADS = {
+    "appsignal": "it downloads its agent",
+    "ex_cldr": "it downloads the locales that the project configures",
     "pythonx": "it downloads uv and Python",
     "torchx": "it downloads LibTorch",
     "xla": "it downloads XLA",
