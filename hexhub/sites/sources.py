@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing, suppress
 from functools import cache
 from importlib.resources import files
+from itertools import starmap
 from pathlib import Path
 
 from aiohttp.web import Response, StreamResponse
@@ -35,7 +36,8 @@ from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.mirror.sources import git_program, git_settings
 from hexhub.mirror.sources.downloads import CLIENT_WAIT_S, StillFetching
-from hexhub.schema import PUBLIC, SourceFile
+from hexhub.mirror.sources.repositories import COMMIT
+from hexhub.schema import PUBLIC, SourceFile, SourceRepository
 from hexhub.sites import repo_mirror
 from hexhub.sites.shared import archives, projects_locks, source_content
 
@@ -201,28 +203,40 @@ def _git_response(call: Call, folder: Path, path: str, body: bytes) -> StreamRes
 @routes.put("/sources/-/gitconfig", allow=READER)
 async def git_configuration(call: Call) -> StreamResponse:
     """Return the Git settings. With a lock file as the body, first fetch its repositories."""
-    notes = await _fetch_locked(call) if call.request.method == "PUT" else []
+    failed = await _fetch_locked(call) if call.request.method == "PUT" else {}
     urls = await table_scans.read_in_thread(call.hub.store, git_settings.rewritten_urls)
-    text = "".join(f"# {each}\n" for each in notes) + git_settings.render(call.hub.url, urls)
-    return _text(text)
+    urls = [url for url in urls if url.partition("://")[2].removesuffix(".git") not in failed]
+    notes = "".join(f"# {each}\n" for each in failed.values())
+    return _text(notes + git_settings.render(call.hub.url, urls))
 
 
-async def _fetch_locked(call: Call) -> list[str]:
-    """Fetch the Git dependencies in a lock file. Returns the reason for each one that fails."""
+async def _fetch_locked(call: Call) -> dict[str, str]:
+    """Fetch a lock file's Git dependencies. Returns the reason for each location that fails."""
     lock = await projects_locks.parse(await projects_locks.receive(call))
-    urls: dict[OutboundUrl, None] = {}
+    urls: dict[tuple[OutboundUrl, str], None] = {}
     for each in lock.external:
         with suppress(Malformed):
             if (url := outbound_url.parse(each.url or "")).without_git().segments:
-                urls[url] = None
+                urls[url, each.commit or ""] = None
     if len(urls) > LOCKED_REPOSITORIES_MAX:
         raise BadRequest(f"The lock file has over {LOCKED_REPOSITORIES_MAX} Git dependencies.")
     repositories = call.hub.sources.repositories
 
-    async def fetch(url: OutboundUrl) -> str | None:
+    async def lacks(row: SourceRepository, commit: str) -> bool:
+        return bool(COMMIT.fullmatch(commit)) and not await repositories.has_commit(row, commit)
+
+    async def fetch(url: OutboundUrl, commit: str) -> str | None:
         try:
             async with asyncio.timeout(CLIENT_WAIT_S):
-                row = repositories.cached(url) or await repositories.refresh(url)
+                row = repositories.cached(url)
+                if row is None or await lacks(row, commit):
+                    row = await repositories.refresh(url)
+                # Only administrators fetch by ID: a forge also serves the commits of every fork.
+                if await lacks(row, commit):
+                    return (
+                        f"{url.location} is not mirrored: the hub lacks the commit {commit}. "
+                        "An administrator can fetch it: hexhub mirror add --lock FILE"
+                    )
             await repositories.note_spelling(row, url)
         except (StillFetching, TimeoutError):
             raise StillFetching from None
@@ -232,7 +246,8 @@ async def _fetch_locked(call: Call) -> list[str]:
             return " ".join(f"{url.location} is not mirrored: {error}".split())
         return None
 
-    return list(filter(None, await asyncio.gather(*map(fetch, urls))))
+    reasons = zip(urls, await asyncio.gather(*starmap(fetch, urls)), strict=True)
+    return {url.without_git().location: why for (url, _), why in reasons if why}
 
 
 def _text(text: str) -> Response:
