@@ -22,7 +22,7 @@ from hexhub.cli.rules import identify_releases, read_lock
 from hexhub.config import Config
 from hexhub.errors import Malformed
 from hexhub.formats.build_downloads import PLATFORMS
-from hexhub.formats.lockfile import LockedRelease
+from hexhub.formats.lockfile import Lock, LockedRelease
 from hexhub.formats.rule_names import display_name
 from hexhub.schema import PUBLIC
 
@@ -112,15 +112,16 @@ def mirror_add(
     with_sources = upstream is None and (bool(tools) or source_requests.has_sources(options))
     selected = select_upstream(options, upstream).get("upstream", PUBLIC)
     named = [row["name"] for row in named_upstreams.list_all(options)] if locks else []
+    parsed = {path: read_lock(path) for path in locks}  # a pipe can be read only once
     wanted, results = _locked_releases(
-        options, locks, named, [selected] if upstream else [PUBLIC, *named]
+        options, parsed, named, [selected] if upstream else [PUBLIC, *named]
     )
     used = dict.fromkeys((selected, *(each.repository for each in wanted)))
     if (len(used) > 1 or with_sources) and not packages and is_public_disabled(options):
         del used[PUBLIC]
-        wanted, results = _locked_releases(options, locks, named, list(used))
+        wanted, results = _locked_releases(options, parsed, named, list(used))
     if not with_sources:
-        external = (each for path in locks for each in read_lock(path).other)
+        external = (each for lock in parsed.values() for each in lock.other)
         results += [file_result(each, "skipped", "it is not a Hex package") for each in external]
     for name in used:
         query = upstream_query(name)
@@ -143,13 +144,13 @@ def mirror_add(
             seen = {row["path"] for row in results}  # releases share registry entries
             results += [row for row in found if row["path"] not in seen]
     if with_sources:
-        results += _fetch_from_sources(options, locks, distinct.values(), versions, platforms)
+        results += _fetch_from_sources(options, parsed, distinct.values(), versions, platforms)
     report_results(results, as_json)
 
 
 def _fetch_from_sources(
     options: Options,
-    locks: Iterable[str],
+    locks: Mapping[str, Lock],
     releases: Iterable[LockedRelease],
     tools: dict[str, list[str]],
     platforms: Iterable[str],
@@ -158,8 +159,8 @@ def _fetch_from_sources(
         *({"tool": tool, "version": each} for tool in tools for each in tools[tool]),
         *({"package": e.name, "version": e.version} for e in releases if e.repository == PUBLIC),
     ]
-    for path in locks:
-        wanted += source_requests.downloads_of(path, read_lock(path), tools)
+    for path, lock in locks.items():
+        wanted += source_requests.downloads_of(path, lock, tools)
     distinct = {tuple(each.items()): each for each in wanted}.values()
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         found = pool.map(lambda each: source_requests.prefetch(options, each, platforms), distinct)
@@ -206,12 +207,11 @@ def _fetch(options: Options, each: LockedRelease, docs: bool) -> list[dict[str, 
 
 
 def _locked_releases(
-    options: Options, locks: Iterable[str], named: list[str], served: list[str]
+    options: Options, locks: Mapping[str, Lock], named: list[str], served: list[str]
 ) -> tuple[list[LockedRelease], list[dict[str, Any]]]:
     """Return the releases to fetch, and the entries that the mirrors cannot serve."""
     wanted, skipped = [], []
-    for path in locks:
-        lock = read_lock(path)
+    for path, lock in locks.items():
         inferred = {}
         if named and lock.kind == "rebar.lock":  # it names no repositories
             identified = identify_releases(options, path)
