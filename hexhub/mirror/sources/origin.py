@@ -79,6 +79,8 @@ class Origins:
                         return
                 # A signed URL must be sent exactly as it was received.
                 following = target.join(URL(location, encoded=True))
+                if not following.host or following.port is None:
+                    raise BadUpstreamResponse(f"{target.host} redirects to an invalid URL")
                 if (target.scheme, following.scheme) == ("https", "http"):
                     raise BadUpstreamResponse(f"{target.host} redirects from HTTPS to HTTP")
                 target = following

@@ -51,6 +51,12 @@ async def test_redirect_to_a_private_address_must_stay_below_a_source(world):
     assert origin.requests["/internal/secret"] == 0
 
 
+async def test_redirect_to_an_invalid_url_is_the_fault_of_the_origin(world):
+    for name, target in (("scheme", "file:///tool"), ("port", "http://127.0.0.1:99999/")):
+        world.origin.redirects[f"/acme/{name}"] = target
+        assert (await world.get(f"acme/{name}")).status == 502
+
+
 @pytest.mark.parametrize(
     "address", ["169.254.169.254", "fe80::1", "::ffff:169.254.1.1", "fd00:ec2::254", "0.0.0.0"]
 )
