@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
 from pathlib import Path
 
 from aiohttp.web import BaseRequest, Response, StreamResponse
@@ -32,9 +32,14 @@ class Streamed(StreamResponse):
 
     async def send(self, request: BaseRequest) -> None:
         """Send the body. Raises TimeoutError for a client that accepts nothing for a minute."""
-        async for chunk in self.chunks:
-            async with asyncio.timeout(sendfile.STALL_S):
-                await self.write(chunk)
+        try:
+            async for chunk in self.chunks:
+                async with asyncio.timeout(sendfile.STALL_S):
+                    await self.write(chunk)
+        finally:
+            # Until the garbage collector ran, it would hold its process, file or semaphore.
+            if isinstance(self.chunks, AsyncGenerator):
+                await self.chunks.aclose()
 
 
 class StreamedPart(Streamed):
