@@ -47,6 +47,13 @@ def is_installed() -> bool:
     return shutil.which("git") is not None
 
 
+def require_installed() -> str:
+    """Return the path of the git program. Raises Unavailable."""
+    if (program := shutil.which("git")) is None:
+        raise Unavailable(NOT_INSTALLED, 3600)
+    return program
+
+
 def create(folder: Path) -> None:
     """Create a bare repository. `git init` would use the ref format and hash of its version."""
     for name in ("objects/info", "objects/pack", "refs"):
@@ -105,9 +112,7 @@ def _start(
     stdin: bytes,
     variables: Mapping[str, str],
 ) -> tuple[subprocess.Popen[bytes], IO[bytes]]:
-    program = shutil.which("git")
-    if program is None:
-        raise Unavailable(NOT_INSTALLED, 3600)
+    program = require_installed()
     environment = {
         "PATH": os.environ.get("PATH", os.defpath),
         "HOME": str(folder),

@@ -12,7 +12,6 @@ from hexhub.mirror.sources import git_program
 
 RETAINED = "refs/heads/hexhub-retained-"
 """Clients fetch every branch and then check out the locked commit, so it needs a branch."""
-FORMAT = "%(objecttype):%(objectname) %(*objecttype):%(*objectname) %(refname)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,15 +26,12 @@ class Refs:
 async def read(folder: Path) -> Refs:
     """Pack and return the refs of a repository."""
     await git_program.run(folder, "pack-refs", "--all")
-    listed = await git_program.run(folder, "for-each-ref", f"--format={FORMAT}")
+    branches = await git_program.run(folder, "rev-list", "--no-walk", "--branches")
+    tags = await git_program.run(folder, "rev-list", "--no-walk", "--tags")
 
     def parse() -> Refs:
-        branches, tags = set[bytes](), set[bytes]()
-        for line in listed.splitlines():
-            *objects, name = line.split(b" ", 2)
-            commits = (each[7:] for each in objects if each.startswith(b"commit:"))
-            (branches if name.startswith(b"refs/heads/") else tags).update(commits)
-        return Refs((folder / "packed-refs").read_bytes(), frozenset(branches), frozenset(tags))
+        packed = (folder / "packed-refs").read_bytes()
+        return Refs(packed, frozenset(branches.split()), frozenset(tags.split()))
 
     return await asyncio.to_thread(parse)
 

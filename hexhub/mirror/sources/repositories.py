@@ -120,6 +120,7 @@ class SourceRepositories:
 
     async def open(self, row: SourceRepository) -> Path:
         """Return this node's copy of a repository. Raises Unavailable."""
+        git_program.require_installed()  # a streamed response could only be aborted
         if (folder := self.copies.current(row)) is not None:
             return folder
         task = self.builds.start((row.id, row.refs), lambda: self.copies.build(row))
@@ -241,6 +242,9 @@ class SourceRepositories:
             snapshot = replace(
                 snapshot, head=before.head, at=before.fetched_at, listing=before.listing
             )
+        elif before is not None and snapshot.listing and snapshot.listing == before.listing:
+            # Another member stored the same refs. A write would make the remaining ones retry.
+            snapshot = replace(snapshot, at=before.fetched_at)
         row = SourceRepository(
             location=url.without_git().location,
             id=before.id if before else secrets.token_hex(16),

@@ -1,9 +1,13 @@
 """Git repositories from allowed sources, with the real git program on both sides."""
 
+import asyncio
+import os
 import random
 import shutil
 
-from hexhub.mirror.sources import repositories
+from hexhub.formats import outbound_url
+from hexhub.http.blobs import Streamed
+from hexhub.mirror.sources import git_fetch, repositories
 from hexhub.schema import SourceRepository
 from tests.hexhub.mirror.sources.world import with_hub
 
@@ -137,9 +141,64 @@ async def test_renamed_repository_is_followed_and_a_lost_pack_is_repaired_from_t
 
 
 async def test_missing_git_program_is_explained(world, monkeypatch):
+    world.origin.repository("acme/cached").commit({"a": b""})
+    await world.git("ls-remote", world.url("acme/cached"))
     monkeypatch.setenv("PATH", "")
-    response = await world.get("acme/lib.git/info/refs?service=git-upload-pack")
-    assert (response.status, b"git program is not installed" in response.body) == (503, True)
+    for name in ("new", "cached"):
+        response = await world.get(f"acme/{name}.git/info/refs?service=git-upload-pack")
+        assert (response.status, b"git program is not installed" in response.body) == (503, True)
+
+
+async def test_client_that_disconnects_releases_its_git_process(world, monkeypatch):
+    world.origin.repository("acme/lib").commit({"a": b""})
+    clients = world.hub.hub.sources.git_clients = asyncio.Semaphore(1)
+    responses = []  # referenced, because the garbage collector may not run for a long time
+
+    async def write(response, chunk):
+        responses.append(response)
+        raise ConnectionResetError
+
+    monkeypatch.setattr(Streamed, "write", write)
+    await world.git("ls-remote", world.url("acme/lib"), check=False)
+    assert (len(responses), clients.locked()) == (1, False)
+
+
+async def test_member_that_loses_a_race_for_the_same_refs_writes_nothing(world, monkeypatch):
+    world.origin.repository("acme/lib").commit({"a": b""})
+    mirror = world.hub.hub.sources.repositories
+    url = outbound_url.parse(f"{world.origin.url}/acme/lib")
+    fetch_history, winners = git_fetch.fetch_history, []
+
+    async def overtaken(*arguments, **options):
+        monkeypatch.setattr(git_fetch, "fetch_history", fetch_history)
+        if not winners:
+            winners.append(await mirror._refresh(url, None))
+        await fetch_history(*arguments, **options)
+
+    monkeypatch.setattr(git_fetch, "fetch_history", overtaken)
+    assert [await mirror.refresh(url)] == winners
+
+
+async def test_commit_of_a_nested_tag_survives_the_deletion_of_the_tag(world):
+    origin = world.origin.repository("acme/lib")
+    origin.commit({"a": b"base"})
+    commit = origin.commit({"a": b"tagged"}, tag="v1")
+    origin.git("tag", "--force", "--message=Again", "v1", "v1")
+    origin.git("tag", "key", "HEAD:a")
+    origin.git("reset", "--hard", "HEAD~")
+    await world.git("ls-remote", world.url("acme/lib"))
+    origin.git("tag", "--delete", "v1")
+    world.wait()
+    assert (await world.checkout("acme/lib", commit) / "a").read_text() == "tagged"
+
+
+async def test_prefetch_reads_a_lock_file_from_a_pipe(world):
+    commit = world.origin.repository("acme/lib").commit({"a": b""})
+    reader, writer = os.pipe()
+    with os.fdopen(writer, "w") as pipe:
+        pipe.write(f'%{{"lib": {{:git, "{world.origin.url}/acme/lib", "{commit}", []}}}}')
+    with os.fdopen(reader):
+        assert (await world.run("mirror", "add", "--lock", f"/dev/fd/{reader}"))["fetched"] == 1
 
 
 async def test_prefetch_works_without_the_public_mirror(world):
