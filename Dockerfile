@@ -12,7 +12,8 @@ RUN python -m venv /opt/hexhub \
 FROM python:3.11-slim
 LABEL org.opencontainers.image.title="HexHub" \
       org.opencontainers.image.description="Private Hex package repository, HexDocs server and caching mirror"
-# git is needed only to mirror Git dependencies.
+# git is needed only to mirror Git dependencies. Debian keeps only its current version.
+# hadolint ignore=DL3008
 RUN apt-get update \
  && apt-get install --yes --no-install-recommends git \
  && rm -rf /var/lib/apt/lists/*

@@ -40,6 +40,7 @@ FORMAT = 2
 """The newest export format. An export that has only the public upstream uses format 1, which every
 release imports. Earlier releases refuse format 2 instead of ignoring its other parts."""
 MANIFEST = "hexhub-mirror.json"
+FILES = "files/"
 FILE_SIZE_MAX = 512 * 1024 * 1024  # an OTP build is about 100 MB
 MANIFEST_SIZE_MAX = 64 * 1024 * 1024
 IN_MEMORY_MAX = 1024 * 1024
@@ -109,7 +110,7 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
 
 
 def _folder(upstream: str) -> str:
-    return "files/" if upstream == PUBLIC else f"upstreams/{upstream}/"
+    return FILES if upstream == PUBLIC else f"upstreams/{upstream}/"
 
 
 def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[str, Any]]]:

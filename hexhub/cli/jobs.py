@@ -19,6 +19,7 @@ from hexhub.cli import (
     secret,
     storage,
     tables,
+    upstream,
 )
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -111,6 +112,7 @@ def _printers(
         "storage sweep": lambda: storage.show_sweep(value, as_json),
         "storage verify": lambda: storage.show_verification(value, as_json, "repair" in arguments),
         "tables check": lambda: tables.show_check(value, as_json),
+        "upstream remove": lambda: upstream.show_removal(value, as_json),
     }
 
 

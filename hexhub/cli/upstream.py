@@ -170,7 +170,11 @@ def remove(options: Options, name: str, consent: Consent, as_json: bool) -> None
     find(options, name)
     if consent.confirm(f"the upstream {name} and its cached files", as_json):
         value = _request(options, "DELETE", f"/{quote_segment(name)}", timeout_s=REMOVE_TIMEOUT_S)
-        show(value, as_json, f"Removed {name}")
+        show_removal(value, as_json)
+
+
+def show_removal(value: dict[str, Any], as_json: bool) -> None:
+    show(value, as_json, f"Removed {value['name']}")
 
 
 def check_upstreams(options: Options) -> Iterator[Finding]:

@@ -25,6 +25,8 @@ ARGUMENTS = {
     "mirror add": "--lock mix.lock",
     "mirror import": "export.tar",
     "rules test": "--lock mix.lock",
+    "upstream add": "oban https://vendor.example --org acme --fingerprint SHA256:x",
+    "upstream set": "oban --org acme",
 }
 """Arguments for the commands that validate a file before their first request."""
 USE_EXAMPLE = {

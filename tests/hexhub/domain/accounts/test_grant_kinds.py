@@ -21,6 +21,8 @@ NOT_CREDENTIALS = {
     "staged.secrets": "the locations of scan findings",
     "settings.signing_key": "the hub's own, and never disclosed",
     "settings.hashing_key": "the hub's own, and never disclosed",
+    "upstreams.auth_key": "signs the hub in to a vendor, and is never disclosed",
+    "upstreams.public_key": "verifies a vendor's files",
 }
 
 
