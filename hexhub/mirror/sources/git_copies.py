@@ -81,6 +81,7 @@ class LocalCopies:
             if (folder := self.current(latest)) is not None:
                 return folder
             folder = self._folder / row.id
+            self._built.pop(row.id, None)  # a deleted copy would look current while still empty
             present = await asyncio.to_thread(_prepare, folder)
             for checksum in latest.packs:
                 if checksum.hex() not in present:

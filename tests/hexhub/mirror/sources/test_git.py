@@ -206,3 +206,16 @@ async def test_prefetch_works_without_the_public_mirror(world):
     lock = world.folder / "mix.lock"
     lock.write_text(f'%{{"lib": {{:git, "{world.origin.url}/acme/lib.git", "{commit}", []}}}}')
     assert (await world.run("mirror", "add", "--lock", str(lock)))["fetched"] == 1
+
+
+async def test_deleted_copy_is_not_served_until_it_is_rebuilt(world):
+    commit = world.origin.repository("acme/lib").commit({"a": b""})
+    await world.git("ls-remote", world.url("acme/lib"))
+    shutil.rmtree(world.folder / "data/sources")
+    (pack,) = (world.folder / "data/storage").rglob(stored(world).packs[0].hex())
+    hidden = pack.rename(world.folder / "pack")
+    for _ in range(2):
+        assert (await world.get("acme/lib/info/refs?service=git-upload-pack")).status == 503
+    hidden.rename(pack)
+    world.wait()
+    assert (await world.git("ls-remote", world.url("acme/lib"), "HEAD"))[:40] == commit
