@@ -15,7 +15,7 @@ READ = frozenset(
     {
         *("packages", "repos", "repo", "names", "versions", "tarballs", "docs", "policies"),
         *("diff", "search", "search.json", "recent.json", "badges", "feeds", "sitemap.xml"),
-        *("users", "setup", "git", "", "{name}", "{path*}"),
+        *("users", "setup", "git", "upstreams", "sources", "", "{name}", "{path*}"),
     }
 )
 """First segments of the routes that only read packages and pages, with or without `/api`."""
@@ -54,7 +54,8 @@ def is_repository_check(call: Call) -> bool:
 
 def is_git_fetch(call: Call) -> bool:
     """Whether this request is a Git fetch, which is a POST but only reads."""
-    return call.route.pattern.endswith("/git-upload-pack")
+    pattern = call.route.pattern
+    return pattern.endswith("/git-upload-pack") or pattern.startswith("/sources/")
 
 
 def reset() -> None:

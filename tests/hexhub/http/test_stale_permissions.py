@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from unittest.mock import AsyncMock
 
 import pytest
 
-from cluster import Node
+from cluster import Node, NoLeader
 from hexhub.http import stale_permissions
 from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
+from tests.hexhub.mirror.sources.world import with_source
 from tests.hexhub.packages import package
 
 PASSWORD = "a good password"
@@ -52,9 +54,7 @@ async def mara(hub: TestHub) -> Person:
 def lost(monkeypatch: pytest.MonkeyPatch, mara: Person) -> Iterator[None]:
     """No leader answers this node, which knew the rights a moment ago."""
     with monkeypatch.context() as patch:
-        patch.setattr(Node, "lease_valid", lambda node: False)
-        patch.setattr(Node, "allows_stale_reads", lambda node: True)
-        patch.setattr(Node, "cut_off", True)
+        lose_leader(patch)
         yield
 
 
@@ -85,9 +85,7 @@ async def test_administrators_see_the_state_of_the_nodes_without_a_quorum(
     await hub.user("root", password=PASSWORD, admin=True)
     browser = Browser(hub)
     await browser.sign_in("root", PASSWORD)
-    monkeypatch.setattr(Node, "lease_valid", lambda node: False)
-    monkeypatch.setattr(Node, "allows_stale_reads", lambda node: True)
-    monkeypatch.setattr(Node, "cut_off", True)
+    lose_leader(monkeypatch)
     page = await browser.get("/admin")
     assert (page.status, stale_permissions.READ_ONLY_NOTICE in page.text) == (200, True)
 
@@ -122,3 +120,27 @@ async def test_the_warning_does_not_replace_the_outcome_of_a_removal(
 
     assert "may still apply the old permissions: hub2" in message
     assert message.endswith('still active: key deploy";level=warn')
+
+
+def lose_leader(monkeypatch):
+    monkeypatch.setattr(Node, "lease_valid", lambda node: False)
+    monkeypatch.setattr(Node, "allows_stale_reads", lambda node: True)
+    monkeypatch.setattr(Node, "cut_off", True)
+
+
+async def test_cached_sources_of_a_closed_hub_are_served_without_a_leader(tmp_path, monkeypatch):
+    async with with_source(tmp_path, anonymous_read="false") as world:
+        commit = world.origin.repository("acme/lib").commit({"a": b"1"})
+        world.origin.files["/acme/tool"] = b"tool"
+        mara, path = await world.hub.user("mara"), f"/sources/{world.origin.host}/acme/tool"
+        url = world.url("acme/lib").replace("://", f"://mara:{mara.authorization}@")
+        await world.git("ls-remote", url)
+        assert (await mara.get(path)).status == 200
+        with monkeypatch.context() as patch:
+            lose_leader(patch)
+            for method in ("barrier", "transact"):
+                patch.setattr(type(world.hub.hub.store), method, AsyncMock(side_effect=NoLeader))
+            world.wait()
+            assert (await mara.get(path)).body == b"tool"
+            await world.git("clone", url, "clone")
+        assert await world.git("-C", "clone", "rev-parse", "HEAD") == commit
