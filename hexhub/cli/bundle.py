@@ -63,7 +63,8 @@ FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
 def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_json: bool) -> None:
     """Export the cache and its upstream signatures for an air-gapped hub.
 
-    Cached files are revalidated first. The output lists those that could not be.
+    Upstream files are revalidated first. The output lists those that could not be. Git repositories
+    from sources are exported as last fetched.
     """
     named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
     sources = source_requests.exportable(options)

@@ -18,11 +18,11 @@ from hexhub.cli import node_files, source_requests, upstream as named_upstreams
 from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
-from hexhub.cli.rules import identify_releases, read_lock
+from hexhub.cli.rules import LockFile, identify_releases, read_lock
 from hexhub.config import Config
 from hexhub.errors import Malformed
 from hexhub.formats.build_downloads import PLATFORMS
-from hexhub.formats.lockfile import Lock, LockedRelease
+from hexhub.formats.lockfile import LockedRelease
 from hexhub.formats.rule_names import display_name
 from hexhub.schema import PUBLIC
 
@@ -112,7 +112,7 @@ def mirror_add(
     with_sources = upstream is None and (bool(tools) or source_requests.has_sources(options))
     selected = select_upstream(options, upstream).get("upstream", PUBLIC)
     named = [row["name"] for row in named_upstreams.list_all(options)] if locks else []
-    parsed = {path: read_lock(path) for path in locks}  # a pipe can be read only once
+    parsed = [read_lock(path) for path in dict.fromkeys(locks)]
     wanted, results = _locked_releases(
         options, parsed, named, [selected] if upstream else [PUBLIC, *named]
     )
@@ -121,7 +121,7 @@ def mirror_add(
         del used[PUBLIC]
         wanted, results = _locked_releases(options, parsed, named, list(used))
     if not with_sources:
-        external = (each for lock in parsed.values() for each in lock.other)
+        external = (each for file in parsed for each in file.lock.other)
         results += [file_result(each, "skipped", "it is not a Hex package") for each in external]
     for name in used:
         query = upstream_query(name)
@@ -150,7 +150,7 @@ def mirror_add(
 
 def _fetch_from_sources(
     options: Options,
-    locks: Mapping[str, Lock],
+    locks: Iterable[LockFile],
     releases: Iterable[LockedRelease],
     tools: dict[str, list[str]],
     platforms: Iterable[str],
@@ -159,8 +159,8 @@ def _fetch_from_sources(
         *({"tool": tool, "version": each} for tool in tools for each in tools[tool]),
         *({"package": e.name, "version": e.version} for e in releases if e.repository == PUBLIC),
     ]
-    for path, lock in locks.items():
-        wanted += source_requests.downloads_of(path, lock, tools)
+    for file in locks:
+        wanted += source_requests.downloads_of(file.path, file.lock, tools)
     distinct = {tuple(each.items()): each for each in wanted}.values()
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         found = pool.map(lambda each: source_requests.prefetch(options, each, platforms), distinct)
@@ -207,14 +207,14 @@ def _fetch(options: Options, each: LockedRelease, docs: bool) -> list[dict[str, 
 
 
 def _locked_releases(
-    options: Options, locks: Mapping[str, Lock], named: list[str], served: list[str]
+    options: Options, locks: Iterable[LockFile], named: list[str], served: list[str]
 ) -> tuple[list[LockedRelease], list[dict[str, Any]]]:
     """Return the releases to fetch, and the entries that the mirrors cannot serve."""
     wanted, skipped = [], []
-    for path, lock in locks.items():
-        inferred = {}
+    for file in locks:
+        lock, inferred = file.lock, {}
         if named and lock.kind == "rebar.lock":  # it names no repositories
-            identified = identify_releases(options, path)
+            identified = identify_releases(options, file)
             inferred = {each.name: each.repository for each in identified}
         for each in lock.releases:
             name = inferred.get(each.name, each.organization)

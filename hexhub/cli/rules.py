@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 
@@ -272,7 +272,7 @@ def rules_test(
     extra += [{"kind": "licence", "value": f"deny {each}"} for each in licences]
     extra = [each | {"repository": repository} for each in extra]
     value, other = [], []
-    for each in identify_releases(options, lock):
+    for each in identify_releases(options, read_lock(lock)):
         body = {"repository": each.organization, "name": each.name}
         try:
             value.append(
@@ -292,13 +292,13 @@ def rules_test(
         raise Failed(f"{refused} of {len(value)} releases would be refused", 5)
 
 
-def identify_releases(options: Options, path: str) -> Sequence[lockfile.LockedRelease]:
+def identify_releases(options: Options, file: LockFile) -> Sequence[lockfile.LockedRelease]:
     """Only the hub knows the repository of a rebar.lock entry, or the release of a Git commit."""
-    data, lock = _load_lock(path)
+    lock = file.lock
     if not lock.releases and not lock.external:
         return ()
     try:
-        rows = options.upload("/rules/lock", {"file": Path(path).name}, data)
+        rows = options.upload("/rules/lock", {"file": Path(file.path).name}, file.data)
     except Failed as error:
         if not is_unknown_route(error):
             raise
@@ -308,17 +308,21 @@ def identify_releases(options: Options, path: str) -> Sequence[lockfile.LockedRe
     return [lockfile.LockedRelease(row["name"], row["version"], row["repository"]) for row in rows]
 
 
-def read_lock(path: str) -> lockfile.Lock:
+class LockFile(NamedTuple):
+    """A parsed lock file with its bytes, because a pipe can be read only once."""
+
+    path: str
+    data: bytes
+    lock: lockfile.Lock
+
+
+def read_lock(path: str) -> LockFile:
     """Read a lock file. Raises Failed."""
-    return _load_lock(path)[1]
-
-
-def _load_lock(path: str) -> tuple[bytes, lockfile.Lock]:
     file = Path(path)
     try:
         with file.open("rb") as opened:
             data = opened.read(2 * lockfile.SIZE_MAX + 1)
-        return data, lockfile.read(file.name, data)
+        return LockFile(path, data, lockfile.read(file.name, data))
     except (Malformed, OSError) as error:
         raise Failed(f"{file}: {error}", 2) from None
 

@@ -218,7 +218,7 @@ class SourceRepositories:
         await fetch(staging)
         fetched = await git_refs.read(staging)
         if before is None and not (fetched.branches or fetched.tags):
-            raise NotFound("the repository is empty")
+            raise NotFound("the repository is empty, or the origin is a shallow clone")
         is_newer = before is None or bool(snapshot.listing) or snapshot.at > before.fetched_at
         newer, older = (fetched, stored) if is_newer else (stored, fetched)
         shallow = git_refs.shallow_file(stored, fetched) if snapshot.shallow else None

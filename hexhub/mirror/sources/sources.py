@@ -129,10 +129,12 @@ class Sources:
 
         def select() -> list[str]:
             size, over = 0, []
-            for row in sorted(rows, key=lambda row: row.used_at, reverse=True):
-                size += 0 if row.evicted else row.size
-                if size > size_max and not row.evicted:
+            stored = (row for row in rows if not row.evicted)
+            for row in sorted(stored, key=lambda row: row.used_at, reverse=True):
+                if size + row.size > size_max:
                     over.append(row.location)
+                else:
+                    size += row.size
             return over
 
         over = await asyncio.to_thread(select)

@@ -98,6 +98,17 @@ async def test_pin_outlasts_the_quota_until_an_administrator_evicts_it(world):
     assert (await world.get("acme/tool")).body == b"replaced"
 
 
+async def test_file_above_the_quota_does_not_displace_older_files(world):
+    world.origin.files |= {"/acme/small": b"12", "/acme/large": b"123456"}
+    for name in ("small", "large"):
+        await world.get(f"acme/{name}")
+        world.wait()
+    world.hub.hub.registry.settings_override.quota = 5
+    await world.hub.hub.sources.task().step()
+    world.origin.files.clear()
+    assert [(await world.get(f"acme/{name}")).status for name in ("small", "large")] == [200, 404]
+
+
 async def test_closed_hub_requires_a_key_also_for_cached_responses(tmp_path):
     async with with_source(tmp_path, anonymous_read="false") as world:
         world.origin.files["/acme/tool"] = b"tool"
