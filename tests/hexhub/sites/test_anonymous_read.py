@@ -25,6 +25,7 @@ PUBLIC_PACKAGE, PRIVATE_PACKAGE = "quokka", "wombat"
 
 OPEN = re.compile(
     r"/(repo/)?(repos/\{repository\}/)?public_key"
+    r"|/upstreams/\{repository\}/public_key|/sources/-/install.exs"
     r"|/(repo/)?installs/.*"
     r"|/health.*|/status|/metrics|/api/cluster/status"
     r"|/first-run|/login.*|/logout|/password/.*|/email/verify|/mails/off"
@@ -137,7 +138,9 @@ async def test_everything_that_is_not_open_is_refused(closed_hub: TestHub, mode:
     for route in app.router(Metrics()).routes:
         # With `mirror` pages are there, for the upstream's packages; that ours are not on them is
         # for the test above.
-        page = mode == "mirror" and route.allow.name == "who may read here"
+        page = mode == "mirror" and (
+            route.allow.name == "who may read here" or route.pattern == "/sources/-/gitconfig"
+        )
         if OPEN.fullmatch(route.pattern) or page:
             continue
         for path in _paths(route):

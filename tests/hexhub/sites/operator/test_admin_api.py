@@ -105,8 +105,8 @@ async def test_every_change_is_attributed_to_the_administrator(hub, root):
             assert added == [], route
         elif route.method != "GET" and response.status < 300 and not added:
             unaudited.append(f"{route.method} {route.pattern}")
-    # These two receive empty lists.
-    assert unaudited == ["POST /advisories", "PUT /setup"]
+    # Two receive empty lists. A prefetch only fills the cache.
+    assert unaudited == ["POST /advisories", "PUT /setup", "POST /sources/fetch"]
 
 
 async def test_audit_records_name_the_affected_account_and_no_secret(hub, root):
