@@ -108,6 +108,8 @@ def mirror_add(
     """
     if not packages and not locks and not tools:
         raise Failed("specify a package name or --lock", 2)
+    if tools and upstream:
+        raise Failed("tools come from allowed sources: use --tool without --upstream", 2)
     versions = source_requests.parse_tools(tools)
     with_sources = upstream is None and (bool(tools) or source_requests.has_sources(options))
     selected = select_upstream(options, upstream).get("upstream", PUBLIC)

@@ -189,8 +189,10 @@ def check_upstreams(options: Options) -> Iterator[Finding]:
     for row in tested:
         name, outcome = row["name"], row["test"]
         about = f"upstream {name}"
-        if outcome["status"] in ("ok", "skipped"):
+        if outcome["status"] == "ok":
             yield Finding(about, "ok", outcome["message"])
+        elif outcome["status"] == "skipped":
+            yield Finding(about, "note", outcome["message"])
         elif outcome["status"] == "unreachable":
             yield Finding(about, "note", outcome["message"], f"check {row['url']}")
         else:

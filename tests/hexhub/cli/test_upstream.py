@@ -9,6 +9,8 @@ import pytest
 from hexhub.cli.node import Options
 from hexhub.cli.upstream import check_upstreams
 from hexhub.domain.core import cluster_version
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.operations import mirror_settings
 from tests.hexhub.mirror.test_named_upstreams import MIX_LOCK, REBAR_LOCK
 from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, vendor_registry, with_vendor
 from tests.support.source_registry import FINGERPRINT, PEM
@@ -106,6 +108,15 @@ async def test_doctor_reports_an_expired_license_and_an_outage_differently(world
     world.vendor.secret = "renewed"
     expired = await finding()
     assert (expired.level, expired.fix) == ("bad", "hexhub upstream set oban --key-file FILE")
+    hub, paused = world.hub.hub, mirror_settings.MirrorSettings(paused=True)
+    await hub.store.transact(mirror_settings.put, OPERATOR, paused, hub.now())
+    assert (await finding()).level == "note"
+
+
+async def test_prefetch_does_not_ignore_a_tool_when_an_upstream_is_selected(world):
+    await world.add()
+    output = await world.node("mirror", "add", "--upstream", "oban", "--tool", "esbuild@0.25.4")
+    assert (output.code, "without --upstream" in output.err) == (2, True)
 
 
 async def test_organization_cannot_be_deleted_while_it_has_an_upstream(world):
