@@ -51,8 +51,6 @@ def _page(
     trials: list[upstream_check.CheckResult] | None = None,
 ) -> Response:
     hub = call.hub
-    if hub.mirror is None:
-        return pipeline.page("upstream.html", upstream=None)
     with hub.store.view() as view:
         current = mirror_settings.current(view)
     values = typed or {
@@ -78,7 +76,7 @@ def _page(
         bounds=mirror_settings.BOUNDS,
         wrong=wrong or {},
         trials=trials,
-        fingerprint=signing_key.fingerprint(hub.mirror.verified.public_key),
+        fingerprint=hub.mirror and signing_key.fingerprint(hub.mirror.verified.public_key),
     )
 
 
@@ -122,9 +120,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
 
 @routes.post("/upstream", allow=pipeline.WRITE_ACCESS)
 async def update_settings(call: Call) -> StreamResponse:
-    """Change the mirror's settings on all nodes."""
-    if call.hub.mirror is None:
-        raise NotFound
+    """Change the mirror's settings on all nodes. Vendors and sources need no public mirror."""
     fields = {name: form_text(call, name) for name in mirror_settings.BOUNDS}
     try:
         new = mirror_settings.parse_form(fields, paused="paused" in call.body)

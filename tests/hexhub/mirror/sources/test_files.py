@@ -7,6 +7,7 @@ import pytest
 from hexhub import outbound
 from hexhub.domain.core import cluster_version, objects
 from hexhub.mirror.sources import files
+from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.sources.world import with_source
 
 
@@ -21,6 +22,19 @@ async def test_file_is_a_download_and_is_served_without_its_origin(world):
     assert [(await world.get("acme/tool.js")).body for _ in range(3)] == [b"tool"] * 3
     await world.run("mirror", "source", "remove", f"{world.origin.url}/acme")
     assert (await world.get("acme/tool.js")).status == 403
+
+
+async def test_sources_can_be_paused_without_a_public_upstream(world):
+    world.origin.files["/acme/tool"] = b"tool"
+    await world.hub.user("root", password="a good password", admin=True)
+    browser = Browser(world.hub)
+    await browser.sign_in("root", "a good password")
+    await browser.send("/admin/upstream", "/admin/upstream", paused="on")
+    assert "Paused" in (await browser.get("/admin/upstream")).text
+    assert (await world.get("acme/tool")).status == 503
+    await browser.send("/admin/upstream", "/admin/upstream", "paused")
+    world.wait()
+    assert (await world.get("acme/tool")).body == b"tool"
 
 
 async def test_only_whole_normalized_segments_match(world):
