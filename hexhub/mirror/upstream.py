@@ -37,6 +37,7 @@ from hexhub.mirror.latency import Latency
 from hexhub.schema import PUBLIC
 from hexhub.storage import Spooled
 from hexhub.storage.spool import Spool
+from hexhub.task_runner import describe
 from hexhub.telemetry import tracing
 
 T = TypeVar("T")
@@ -361,11 +362,11 @@ class Upstream:
         except TooLarge:
             raise BadUpstreamResponse(f"the upstream sent more than {size_max} bytes") from None
         except (ClientConnectorError, ConnectionTimeoutError) as error:
-            raise _Failed(_describe_error(error), connecting=True) from None
+            raise _Failed(describe(error), connecting=True) from None
         except outbound.TooManyRedirects:
             raise BadUpstreamResponse("the upstream sent too many redirects") from None
         except (ClientConnectionError, ClientError, TimeoutError) as error:
-            raise _Failed(_describe_error(error)) from None
+            raise _Failed(describe(error)) from None
         except outbound.NotAllowed as error:
             raise BadUpstreamResponse(
                 f"the upstream's URL or redirect is invalid: {error}"
@@ -423,7 +424,3 @@ async def _pieces(response: ClientResponse, first: bytes) -> AsyncIterator[bytes
     yield first
     async for piece in response.content.iter_chunked(PIECE):
         yield piece
-
-
-def _describe_error(error: Exception) -> str:
-    return (str(error) or type(error).__name__).splitlines()[0][:200]

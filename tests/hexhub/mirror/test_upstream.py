@@ -179,6 +179,19 @@ async def test_redirects_are_followed_but_not_in_circles(tmp_path: Path) -> None
             await upstream.fetch("repo", "round", _bytes, size_max=100)
 
 
+async def test_an_error_does_not_quote_a_signed_redirect(tmp_path: Path) -> None:
+    async def answer(request: BaseRequest) -> StreamResponse:
+        if request.query:
+            assert request.transport is not None
+            request.transport.write(b"not HTTP\r\n\r\n")
+        return Response(status=302, headers={"Location": "/file?signature=secret"})
+
+    async with serving(answer) as url, asking(url, tmp_path) as upstream:
+        with pytest.raises(Unreachable, match="Bad status line") as raised:
+            await upstream.fetch("repo", "file", _bytes, size_max=100)
+    assert "secret" not in f"{raised.value} {upstream.circuit.last_error}"
+
+
 async def test_a_silent_upstream_is_given_up_after_its_time(tmp_path: Path) -> None:
     async def answer(request: BaseRequest) -> StreamResponse:
         await asyncio.sleep(3600)
