@@ -118,6 +118,21 @@ def is_not_link_local(address: str) -> bool:
     return not (found.is_link_local or found.is_multicast or found.is_unspecified)
 
 
+def redirect_target(url: URL, location: str) -> URL:
+    """Resolve a `Location`. A signed URL's path and query must not be encoded again."""
+    target = url.join(URL(location))
+    if not all("!" <= each <= "~" for each in location):
+        return target
+    exact = url.join(URL(location, encoded=True))
+    return URL.build(
+        scheme=target.scheme,
+        authority=target.raw_authority,
+        path=exact.raw_path,
+        query_string=exact.raw_query_string,
+        encoded=True,
+    )
+
+
 def is_ip_literal(host: str) -> bool:
     """Whether a host is an IP address in any notation, such as `127.1`."""
     return ":" in host or host.rpartition(".")[2][:1] in tuple("0123456789")
@@ -191,7 +206,7 @@ class Client:
                 if not redirects or response.status not in REDIRECTS or location is None:
                     yield response
                     return
-            target = url.join(URL(location))
+            target = redirect_target(url, location)
             if (target.scheme, target.host, target.port) != (url.scheme, url.host, url.port):
                 headers = {k: v for k, v in headers.items() if k.lower() != "authorization"}
             url = target

@@ -128,3 +128,22 @@ async def test_proxy_errors_do_not_contain_the_password(client, monkeypatch, hos
     assert [encoded.encode() in each for each in requests] == [True] * ("port" in host)
     text = f"{raised.value} {raised.value!r}"
     assert ("secret" in text, encoded in text) == (False, False)
+
+
+@pytest.mark.parametrize(
+    ("location", "requested"),
+    [("/a%7Eb?sig=x%2Fy%3Az", "/a%7Eb?sig=x%2Fy%3Az"), ("../a b", "/a%20b")],
+)
+async def test_a_redirect_keeps_the_encoding_of_a_signed_url(location, requested):
+    async def respond(request):
+        if request.path == "/start":
+            return web.Response(status=302, headers={"Location": location})
+        return web.Response(text=request.raw_path)
+
+    client = Client(user_agent="test", time_s=30)
+    async with RawTestServer(respond) as server:
+        assert await client.get(server.make_url("/start"), 100, redirects=1) == (
+            200,
+            requested.encode(),
+        )
+        await client.close()

@@ -77,8 +77,7 @@ class Origins:
                         _check(response, target)
                         yield response
                         return
-                # A signed URL must be sent exactly as it was received.
-                following = target.join(URL(location, encoded=True))
+                following = outbound.redirect_target(target, location)
                 if not following.host or following.port is None:
                     raise BadUpstreamResponse(f"{target.host} redirects to an invalid URL")
                 if (target.scheme, following.scheme) == ("https", "http"):
