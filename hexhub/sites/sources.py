@@ -244,6 +244,10 @@ async def _fetch_locked(call: Call) -> dict[str, str]:
             return str(error)
         except HubError as error:
             return " ".join(f"{url.location} is not mirrored: {error}".split())
+        except ClusterError:
+            if not call.hub.node.cut_off:  # curl's retries outlast an election
+                raise
+            return f"{url.location} is not mirrored: the cluster has no leader"
         return None
 
     reasons = zip(urls, await asyncio.gather(*starmap(fetch, urls)), strict=True)

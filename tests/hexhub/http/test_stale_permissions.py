@@ -134,7 +134,9 @@ async def test_cached_sources_of_a_closed_hub_are_served_without_a_leader(tmp_pa
         world.origin.files["/acme/tool"] = b"tool"
         mara, path = await world.hub.user("mara"), f"/sources/{world.origin.host}/acme/tool"
         url = world.url("acme/lib").replace("://", f"://mara:{mara.authorization}@")
-        await world.git("ls-remote", url)
+        added = world.origin.repository("acme/new").commit({"a": b"2"})
+        lock = f'%{{"new": {{:git, "{world.origin.url}/acme/new.git", "{added}", []}}}}'
+        await world.git("ls-remote", url.replace("acme/lib", "acme/lib.git"))
         assert (await mara.get(path)).status == 200
         with monkeypatch.context() as patch:
             lose_leader(patch)
@@ -143,4 +145,7 @@ async def test_cached_sources_of_a_closed_hub_are_served_without_a_leader(tmp_pa
             world.wait()
             assert (await mara.get(path)).body == b"tool"
             await world.git("clone", url, "clone")
+            settings = (await mara.put("/sources/-/gitconfig", data=lock.encode())).body.decode()
+        assert f"insteadOf = {world.origin.url}/acme/lib.git" in settings
+        assert "acme/new.git is not mirrored: the cluster has no leader" in settings
         assert await world.git("-C", "clone", "rev-parse", "HEAD") == commit
