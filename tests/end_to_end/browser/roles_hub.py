@@ -242,7 +242,7 @@ class RolesHub:
         allowed = {"repository": "acme", "name": "ledger", "wins": "own"}
         await self.operator("POST", "/names/allowed", allowed)
         await self.operator("POST", "/names/reserved", {"pattern": "acme_*"})
-        await self.operator("POST", "/orgs", {"name": "licensee", "admin": "hubadmin"})
+        await self.operator("POST", "/orgs", {"name": "licensee", "admin": "operator"})
         await self.operator("POST", "/upstreams", {"name": "vendor", **self.vendor()})
         await self.operator("POST", "/sources", {"url": self.issuer_url})
         tool = outbound_url.parse(f"{self.issuer_url}/.well-known/openid-configuration")
