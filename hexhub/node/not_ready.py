@@ -28,6 +28,11 @@ class NotReadyHandler:
         self._retry_after = RetryAfter()
 
     async def __call__(self, request: BaseRequest) -> Response:
+        response = self._respond(request)
+        response.force_close()  # the next request may belong to the server that replaces this one
+        return response
+
+    def _respond(self, request: BaseRequest) -> Response:
         try:
             path = "/" + "/".join(routes.segments(request.raw_path))
         except Exception:  # a malformed path gets the same 503

@@ -56,6 +56,8 @@ COMMANDS_S = 3.0
 CUT_OFF_S = 1.0
 """aiohttp's shutdown timeout. It applies twice: before and after a handler is canceled."""
 HAND_OVER_S = 3.0
+ACCEPT_S = 0.005
+"""Time for the event loop to hand an accepted connection to its server."""
 GOODBYE_S = 0.5
 SILENT_S = 1.0
 POLL_INTERVAL_S = 0.1
@@ -288,6 +290,13 @@ async def _stop_listening(
             await asyncio.sleep(GOODBYE_S)
         away = () if readers is None else (readers.drain(IN_FLIGHT_S),)
         await asyncio.gather(_drain(server, IN_FLIGHT_S), *away)
+        return
+    # The server that runs during startup may have accepted a connection, but not yet its request.
+    with suppress(TimeoutError):
+        async with asyncio.timeout(GOODBYE_S):
+            await asyncio.sleep(ACCEPT_S)
+            while server.connections:  # noqa: ASYNC110  aiohttp has no event for this
+                await asyncio.sleep(ACCEPT_S)
 
 
 def _reader_settings(config: Config) -> ReaderSettings:

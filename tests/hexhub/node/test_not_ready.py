@@ -11,6 +11,7 @@ from aiohttp import ClientSession
 from aiohttp.web import Server, ServerRunner, TCPSite
 
 from cluster import Node, NodeSettings
+from hexhub.node import serving
 from hexhub.node.not_ready import NotReadyHandler
 from hexhub.schema import schema
 
@@ -85,3 +86,26 @@ async def test_a_manual_join_reports_that_the_node_joins_automatically(tmp_path:
     status, _, body = await _ask(tmp_path, "POST", "/cluster/join", insider=True)
     assert status == 503
     assert body["message"].startswith("this node joins its cluster automatically")
+
+
+async def test_a_connection_accepted_just_before_readiness_gets_a_response(monkeypatch):
+    monkeypatch.setattr(serving, "GOODBYE_S", 60)
+    server = Server(NotReadyHandler(None, insider=False))
+    runner = ServerRunner(server)
+    await runner.setup()
+    site = TCPSite(runner, "127.0.0.1", 0)
+    await site.start()
+    reader, writer = await asyncio.open_connection(*runner.addresses[0])
+
+    async def stop():
+        await serving._stop_listening(server, site)
+        await runner.cleanup()
+
+    await asyncio.sleep(0.05)
+    stopping = asyncio.create_task(stop())
+    await asyncio.sleep(0.05)
+    writer.write(b"GET /health/live HTTP/1.1\r\nHost: hub\r\n\r\n")
+    response = await reader.read()
+    writer.close()
+    await stopping
+    assert response.startswith(b"HTTP/1.1 200")
