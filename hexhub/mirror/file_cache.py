@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -30,6 +30,7 @@ from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
+from hexhub.storage.spool import one_chunk
 
 T = TypeVar("T")
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
@@ -560,7 +561,7 @@ class FileCache:
             for_peer = SERVING_PEER.get()
             if not for_peer:
                 await asyncio.sleep(after_s)  # let pending responses go out first
-            whole, size = _whole(fetched.held), fetched.size
+            whole, size = one_chunk(fetched.held), fetched.size
             async with (
                 self._storing_for_peers if for_peer else self._storing,
                 self._upstream.spool.take(whole, size, in_memory=size) as spooled,
@@ -645,7 +646,3 @@ async def _wait_for(fetch: tuple[asyncio.Future[CachedFile], float], wait_s: flo
     outcome, since = fetch
     async with asyncio.timeout_at(since + wait_s):
         return await asyncio.shield(outcome)
-
-
-async def _whole(body: bytes) -> AsyncIterator[bytes]:
-    yield body

@@ -16,7 +16,7 @@ from pathlib import Path
 from hexhub.errors import TooLarge, Unavailable
 from hexhub.formats.checksum import sha256
 from hexhub.storage import Spooled
-from hexhub.storage.local import translate_write_error
+from hexhub.storage.local import CHUNK, translate_write_error
 
 FLUSH_AT = 1 << 20
 UPLOADS_MAX = 128
@@ -89,6 +89,18 @@ class Spool:
             if path is not None:
                 with suppress(FileNotFoundError):  # put moves it away
                     os.unlink(path)
+
+
+async def file_chunks(path: Path) -> AsyncIterator[bytes]:
+    """Stream a file without blocking the event loop."""
+    with await asyncio.to_thread(path.open, "rb") as file:
+        while chunk := await asyncio.to_thread(file.read, CHUNK):
+            yield chunk
+
+
+async def one_chunk(data: bytes) -> AsyncIterator[bytes]:
+    """Stream bytes that are already in memory."""
+    yield data
 
 
 async def _prepend(first: bytes, chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

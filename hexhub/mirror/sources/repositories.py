@@ -32,6 +32,7 @@ from hexhub.mirror.sources.git_relay import OverLimit, relay
 from hexhub.mirror.sources.origin import SIZE_MAX, TIME_MAX_S, Origins
 from hexhub.schema import SourceRepository
 from hexhub.storage import open_referenced
+from hexhub.storage.spool import file_chunks, one_chunk
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -236,7 +237,7 @@ class SourceRepositories:
             size += (await asyncio.to_thread(pack.stat)).st_size
             if size > SIZE_MAX:
                 raise GitFailed(f"the repository exceeds the limit of {SIZE_MAX >> 20} MiB")
-            indexed[await self._put(_chunks(pack))] = pack
+            indexed[await self._put(file_chunks(pack))] = pack
         url = snapshot.url
         if before is not None and not is_newer:
             snapshot = replace(
@@ -250,8 +251,8 @@ class SourceRepositories:
             id=before.id if before else secrets.token_hex(16),
             url=before.url if before else url.url,
             head=snapshot.head if BRANCH.fullmatch(snapshot.head) else DEFAULT_HEAD,
-            refs=await self._put(_whole(refs)),
-            shallow=None if shallow is None else await self._put(_whole(shallow)),
+            refs=await self._put(one_chunk(refs)),
+            shallow=None if shallow is None else await self._put(one_chunk(shallow)),
             packs=tuple(dict.fromkeys((*packs, *indexed))),
             size=size,
             listing=snapshot.listing,
@@ -290,19 +291,9 @@ class SourceRepositories:
     async def repair(self, row: SourceRepository) -> None:
         """Store a repository's objects again from this node's copy, if it has one."""
         for file in await asyncio.to_thread(self.copies.files_of, row):
-            await self._put(_chunks(file))
+            await self._put(file_chunks(file))
 
     async def close(self) -> None:
         """Stop the running git processes."""
         await self.downloads.close()
         await self.builds.close()
-
-
-async def _chunks(path: Path) -> AsyncIterator[bytes]:
-    with await asyncio.to_thread(path.open, "rb") as file:
-        while chunk := await asyncio.to_thread(file.read, 1 << 20):
-            yield chunk
-
-
-async def _whole(data: bytes) -> AsyncIterator[bytes]:
-    yield data

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from pathlib import Path
 
 from aiohttp.web import StreamResponse
 
@@ -22,13 +20,13 @@ from hexhub.hub import Hub
 from hexhub.sites.web.admin import jobs, pipeline, usage
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import pluralize, size
+from hexhub.storage.spool import file_chunks
 from hexhub.task_runner import describe
 from hexhub.tasks.jobs import Progress, Work
 
 LISTING_TIMEOUT_S = 4.0
 """Below the read timeouts of the generated proxy configurations, which would blame the node."""
 LISTED_MAX = 50
-CHUNK_SIZE = 1 << 20
 COMPRESSION_RATIO = 3
 """The rough compression ratio of tables in a backup; used for the progress bar only."""
 
@@ -111,7 +109,7 @@ def routes(used: usage.Usage) -> Routes:
             "Cache-Control": "no-store",
             "X-Content-Type-Options": "nosniff",
         }
-        return Streamed(200, headers, _read_chunks(path))
+        return Streamed(200, headers, file_chunks(path))
 
     return found
 
@@ -148,9 +146,3 @@ def verification_job(schedule: Schedule, name: str) -> Work:
         )
 
     return work
-
-
-async def _read_chunks(path: Path) -> AsyncIterator[bytes]:
-    with await asyncio.to_thread(path.open, "rb") as file:
-        while piece := await asyncio.to_thread(file.read, CHUNK_SIZE):
-            yield piece
