@@ -17,7 +17,7 @@ from tests.hexhub.registry import versions
 PACKAGES, RELEASES = 150, 1500
 
 
-async def test_a_hub_of_a_size_has_it_and_can_be_read(tmp_path: Path) -> None:
+async def test_a_generated_hub_has_the_requested_size_and_is_readable(tmp_path: Path) -> None:
     async with hubs.running(tmp_path) as hub:
         await _check(hub)
 
@@ -40,7 +40,7 @@ async def _check(hub: TestHub) -> None:
     assert len(tarball.body) == newest.size
 
 
-def test_the_same_size_gives_the_same_hub() -> None:
+def test_hub_generation_is_deterministic() -> None:
     one, two = (load.release_counts(Random(1), 50, 700) for _ in range(2))
     assert one == two
     assert sum(one) == 700

@@ -27,7 +27,7 @@ def test_each_measurement_has_its_section(heading: str, bench: str) -> None:
         ([3, 4, 5], "Text.\n\n{3}\nMore.\n\n{4}\n{5}"),
     ],
 )
-def test_tables_take_the_place_of_those_in_the_section(printed: list[int], wanted: str) -> None:
+def test_new_tables_replace_those_in_the_section(printed: list[int], wanted: str) -> None:
     before = "# Page\n\n## One\n\nText.\n\n{1}\nMore.\n\n{2}\n## Two\n\n{9}"
     after = f"# Page\n\n## One\n\n{wanted}\n## Two\n\n{{9}}"
     tables = {str(number): TABLE.format(number) for number in range(10)}

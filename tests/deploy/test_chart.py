@@ -125,7 +125,7 @@ def egress(made: dict[tuple[str, str], Any], name: str = "hexhub") -> set[int]:
 
 
 @pytest.mark.parametrize("values", SETS.values(), ids=SETS)
-def test_what_it_makes_fits_kubernetes(tmp_path: Path, values: dict[str, Any]) -> None:
+def test_rendered_manifests_are_valid(tmp_path: Path, values: dict[str, Any]) -> None:
     made = objects(values)
     for (kind, _), value in made.items():
         for release in RELEASES if kind != "ServiceMonitor" else ():
@@ -137,14 +137,14 @@ def test_what_it_makes_fits_kubernetes(tmp_path: Path, values: dict[str, Any]) -
     assert given - known == {"POD_NAMESPACE", "SECRET_KEY_BASE_FILE"}
 
 
-def test_the_plain_manifests_are_made_from_it() -> None:
+def test_the_plain_manifests_match_the_rendered_chart() -> None:
     rendered({})
     made = runpy.run_path(str(ROOT / "scripts/manifests.py"))["render_manifests"]()
     there = {path.name: path.read_text("utf-8") for path in (ROOT / "k8s").glob("*.yaml")}
     assert made == there, "run .venv/bin/python scripts/manifests.py"
 
 
-def test_what_kubernetes_lets_nobody_change_is_as_released() -> None:
+def test_immutable_fields_match_the_released_chart() -> None:
     made = objects({})
     stateful = made["StatefulSet", "hexhub"]["spec"]
     assert stateful["selector"] == {"matchLabels": {"app.kubernetes.io/name": "hexhub"}}
@@ -174,7 +174,7 @@ def test_backup_values_become_settings_and_open_the_port():
     assert 9901 in egress(made)
 
 
-def test_a_secret_is_made_and_kept() -> None:
+def test_a_secret_is_generated_and_retained() -> None:
     secrets = [objects({})["Secret", "hexhub"] for _ in range(2)]
     keys = {each["stringData"]["secret_key_base"] for each in secrets}
     assert len(keys) == 2
@@ -221,13 +221,13 @@ def test_the_restore_job_has_the_settings_and_the_volume_of_the_first_voter() ->
     assert egress(made, "hexhub-restore") == egress(made)
 
 
-def test_pods_reach_what_the_values_name() -> None:
+def test_egress_rules_cover_the_endpoints_in_the_values() -> None:
     usual = egress(objects({}))
     assert egress(objects(SETS["a bucket inside"])) - usual == {9900}
     assert egress(objects(SETS["a secret of one's own"]), "hex") - usual == {2525, 14318}
 
 
-def test_the_set_up_of_the_hub_is_among_the_values(tmp_path: Path) -> None:
+def test_hub_configuration_is_rendered_from_the_values(tmp_path: Path) -> None:
     hub = {"organizations": {"acme": {"members": {"no": "admin"}}}, "rules": ["deny oak < 1.0.0"]}
     values = {"hub": hub, "secrets": {"settings": {"CHAT_HOOK": "https://chat.example.org/x"}}}
     made = objects(values)
@@ -243,7 +243,7 @@ def test_the_set_up_of_the_hub_is_among_the_values(tmp_path: Path) -> None:
     assert volume["configMap"] == {"name": "hexhub-set-up"}
 
 
-def test_file_systems_of_the_network_are_warned_of() -> None:
+def test_network_file_systems_cause_a_warning() -> None:
     assert "network file system" in rendered({"storage": {"class": "efs-sc"}})["NOTES.txt"]
     assert "network file system" not in rendered({"storage": {"class": "gp3"}})["NOTES.txt"]
 

@@ -37,7 +37,7 @@ def self_signed(folder: Path) -> tuple[Path, Path]:
     return write(folder, "hub.example.org")
 
 
-def test_nginx_takes_its_file(tmp_path: Path) -> None:
+def test_nginx_accepts_the_generated_configuration(tmp_path: Path) -> None:
     require("nginx")
     certificate, key = self_signed(tmp_path)
     text = generated("nginx", *NODES)
@@ -49,13 +49,13 @@ def test_nginx_takes_its_file(tmp_path: Path) -> None:
     run("nginx", "-t", "-e", "stderr", "-p", str(tmp_path), "-c", str(tmp_path / "nginx.conf"))
 
 
-def test_haproxy_takes_its_file(tmp_path: Path) -> None:
+def test_haproxy_accepts_the_generated_configuration(tmp_path: Path) -> None:
     require("haproxy")
     (tmp_path / "haproxy.cfg").write_text(generated("haproxy", *NODES))
     run("haproxy", "-c", "-f", str(tmp_path / "haproxy.cfg"))
 
 
-def test_caddy_takes_its_file(tmp_path: Path) -> None:
+def test_caddy_accepts_the_generated_configuration(tmp_path: Path) -> None:
     require("caddy")
     (tmp_path / "Caddyfile").write_text(generated("caddy", *NODES))
     # Its home is where it would keep certificates; `validate` asks for none.
@@ -64,7 +64,7 @@ def test_caddy_takes_its_file(tmp_path: Path) -> None:
     assert "Valid configuration" in run(*home, "caddy", "validate", *config)
 
 
-def test_systemd_takes_the_unit(tmp_path: Path) -> None:
+def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
     require("systemd-analyze")
     unit = tmp_path / "hexhub.service"
     unit.write_text(generated("systemd", "--command", "/bin/true"))
@@ -81,7 +81,7 @@ def service_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return file
 
 
-def test_the_service_may_write_where_the_settings_say(service_file: Path) -> None:
+def test_the_service_can_write_to_the_configured_directories(service_file: Path) -> None:
     service_file.write_text(
         "# ours\nSTORAGE_PATH=/srv/hub objects\nPORT='443'\n\nUPSTREAM_ENABLED=false\n"
     )
@@ -107,7 +107,7 @@ def test_a_program_below_a_home_directory_is_refused(
     assert f"ExecStart={program.with_name('hexhub')} serve" in generated("systemd")
 
 
-def test_systemd_makes_the_user(tmp_path: Path) -> None:
+def test_systemd_creates_the_user(tmp_path: Path) -> None:
     require("systemd-sysusers")
     file = tmp_path / "etc/sysusers.d/hexhub.conf"
     file.parent.mkdir(parents=True)

@@ -44,7 +44,7 @@ def setting_names(tmp_path: Path) -> set[str]:
     return names | {f"{name}_FILE" for name in names}
 
 
-def test_the_dockerfile_is_of_known_instructions_and_runs_as_nobody() -> None:
+def test_the_dockerfile_uses_known_instructions_and_a_non_root_user() -> None:
     assert {word for word, _ in instructions()} <= INSTRUCTIONS
     assert last("USER") == "10001:10001"
     assert json.loads(last("VOLUME")) == ["/data"]
@@ -53,12 +53,12 @@ def test_the_dockerfile_is_of_known_instructions_and_runs_as_nobody() -> None:
     assert stage.index("USER") < stage.index("COPY")  # files belong to root
 
 
-def test_the_image_sets_only_settings(tmp_path: Path) -> None:
+def test_the_image_environment_contains_only_known_settings(tmp_path: Path) -> None:
     known = setting_names(tmp_path) | {"PATH", "PYTHONDONTWRITEBYTECODE", "PYTHONUNBUFFERED"}
     assert set(image_environment()) <= known
 
 
-def test_what_the_image_copies_is_let_through_and_makes_a_whole_package(tmp_path: Path) -> None:
+def test_copied_files_match_dockerignore_and_build_a_complete_package(tmp_path: Path) -> None:
     allowed = {
         line[1:] for line in (ROOT / ".dockerignore").read_text().splitlines() if line[:1] == "!"
     }
@@ -127,12 +127,12 @@ def test_the_entry_command_starts_a_node_on_a_read_only_tree(tmp_path: Path) -> 
     assert json.loads(first)["event"] == "stopped"
 
 
-def test_the_compose_file_is_what_gen_config_prints() -> None:
+def test_the_compose_file_matches_gen_config_output() -> None:
     printed = (ROOT / "hexhub/cli/generated/compose.txt").read_text()
     assert (ROOT / "docker-compose.yml").read_text() == printed
 
 
-def test_the_compose_file_gives_nodes_only_settings_and_no_rights(tmp_path: Path) -> None:
+def test_compose_nodes_have_only_known_settings_and_no_privileges(tmp_path: Path) -> None:
     compose = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
     nodes = {n: s for n, s in compose["services"].items() if n != "proxy"}
     assert set(nodes) == {"hexhub", "hub1", "hub2", "hub3"}
@@ -174,7 +174,7 @@ def test_documented_image_tags_are_this_version() -> None:
         assert set(tags) == {__version__}
 
 
-def test_the_compose_file_fits_the_compose_specification() -> None:
+def test_the_compose_file_conforms_to_the_compose_specification() -> None:
     import check_jsonschema
 
     schema = ["--builtin-schema", "vendor.compose-spec"]

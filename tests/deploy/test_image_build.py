@@ -153,7 +153,7 @@ def test_a_package_is_published_to_the_image(
 
 
 @pytest.mark.long
-def test_the_image_runs_as_nobody_on_a_read_only_root_and_drains_on_sigterm(
+def test_the_image_runs_unprivileged_on_a_read_only_root_and_drains_on_sigterm(
     engine: Engine, tmp_path: Path
 ) -> None:
     for program in ("podman", "runc"):

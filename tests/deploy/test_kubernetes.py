@@ -42,7 +42,7 @@ def pod() -> dict[str, Any]:
     return spec
 
 
-def test_every_file_is_in_the_kustomization_and_fits_its_kind() -> None:
+def test_every_file_is_in_the_kustomization_and_matches_its_schema() -> None:
     listed = set(yaml.safe_load((ROOT / "k8s/Kustomization").read_text())["resources"])
     there = {path.name for path in (ROOT / "k8s").glob("*.yaml")}
     assert listed == there
@@ -59,7 +59,7 @@ def test_every_file_is_in_the_kustomization_and_fits_its_kind() -> None:
         (("spec", "template", "spec", "containers", 0, "readinessProbe", "httpGet"), {"path": "/"}),
     ],
 )
-def test_a_wrong_manifest_is_seen(path: tuple[Any, ...], value: object) -> None:
+def test_an_invalid_manifest_fails_validation(path: tuple[Any, ...], value: object) -> None:
     broken = copy.deepcopy(one("StatefulSet"))
     place: Any = broken
     for step in path[:-1]:
@@ -69,7 +69,7 @@ def test_a_wrong_manifest_is_seen(path: tuple[Any, ...], value: object) -> None:
         kubernetes_validate.validate(broken, RELEASES[-1], strict=True)
 
 
-def test_selectors_choose_the_pods() -> None:
+def test_selectors_match_the_pods() -> None:
     stateful = one("StatefulSet")["spec"]
     assert stateful["template"]["metadata"]["labels"] == LABELS
     assert stateful["selector"]["matchLabels"] == LABELS
@@ -80,7 +80,7 @@ def test_selectors_choose_the_pods() -> None:
     assert rule["labelSelector"]["matchLabels"] == LABELS
 
 
-def test_members_find_one_another_before_they_are_ready() -> None:
+def test_members_discover_each_other_before_they_are_ready() -> None:
     peers = one("Service", "hexhub-peers")["spec"]
     assert one("StatefulSet")["spec"]["serviceName"] == "hexhub-peers"
     assert peers["clusterIP"] == "None"
@@ -90,7 +90,7 @@ def test_members_find_one_another_before_they_are_ready() -> None:
     assert one("ConfigMap")["data"]["CLUSTER_EXPECT"] == str(one("StatefulSet")["spec"]["replicas"])
 
 
-def test_the_container_may_do_nothing_that_a_node_does_not_need() -> None:
+def test_the_container_runs_with_least_privilege() -> None:
     assert pod()["enableServiceLinks"] is False
     assert pod()["automountServiceAccountToken"] is False
     assert pod()["securityContext"]["runAsUser"] == 10001
@@ -116,7 +116,7 @@ def test_volumes_ports_and_claims_are_declared() -> None:
             assert port["targetPort"] in ports
 
 
-def test_probes_ask_for_paths_that_are_there() -> None:
+def test_probes_request_existing_routes() -> None:
     (container,) = pod()["containers"]
     there = {route.pattern for route in app.router(Metrics()).routes}
     asked = {
@@ -127,7 +127,7 @@ def test_probes_ask_for_paths_that_are_there() -> None:
     assert asked <= there
 
 
-def test_the_drain_ends_before_the_grace_does() -> None:
+def test_draining_fits_within_the_termination_grace_period() -> None:
     (container,) = pod()["containers"]
     pause = int(container["lifecycle"]["preStop"]["exec"]["command"][1])
     assert pause + serving.DRAIN_S <= pod()["terminationGracePeriodSeconds"]
@@ -152,7 +152,7 @@ def environment(tmp_path: Path) -> dict[str, str]:
     }
 
 
-def test_every_name_of_the_environment_is_a_setting_that_arrives(tmp_path: Path) -> None:
+def test_every_environment_variable_is_a_known_setting_and_is_applied(tmp_path: Path) -> None:
     given = environment(tmp_path)
     names = {setting.name for setting in describe(load({}, checkout=tmp_path))}
     names |= {f"{name}_FILE" for name in names}
@@ -180,7 +180,9 @@ def test_every_name_of_the_environment_is_a_setting_that_arrives(tmp_path: Path)
         {"HTTPS_PROXY": "http://proxy:3128"},
     ],
 )
-def test_what_settings_name_can_be_reached(tmp_path: Path, settings: dict[str, str]) -> None:
+def test_the_network_policy_allows_the_ports_in_the_settings(
+    tmp_path: Path, settings: dict[str, str]
+) -> None:
     config = load(settings, checkout=tmp_path)
     urls = [
         config.otel_endpoint,

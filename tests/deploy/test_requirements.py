@@ -67,7 +67,7 @@ def test_every_import_is_declared(folder: str, extras: tuple[str, ...]) -> None:
     assert missing == {}
 
 
-def test_what_builds_the_package_is_there_for_the_tests() -> None:
+def test_build_requirements_are_in_the_dev_extra() -> None:
     """The image's test builds a wheel without the network."""
     assert set(project()["build-system"]["requires"]) <= set(
         project()["project"]["optional-dependencies"]["dev"]

@@ -7,7 +7,7 @@ from tests.support import members
 from tests.support.packages import rebar3_project, tarball
 
 
-def test_an_approval_is_known_to_every_node_at_once(tmp_path):
+def test_an_approval_is_visible_on_every_node_immediately(tmp_path):
     nodes = members.start(tmp_path, 3, UPSTREAM_ENABLED="false", HEXHUB_README_PICTURES="false")
     try:
         nodes.wait_until_healthy()

@@ -56,7 +56,7 @@ class Machine:
         return text
 
 
-def test_every_line_of_the_page_works_and_nothing_is_lost(tmp_path: Path) -> None:
+def test_documented_commands_work_and_lose_no_data(tmp_path: Path) -> None:
     node = RunningNode(tmp_path, {})
     try:
         node.create_user("mara")
@@ -86,7 +86,7 @@ def test_every_line_of_the_page_works_and_nothing_is_lost(tmp_path: Path) -> Non
         (["backup", "restore", "{folder}/text"], 7),
     ],
 )
-def test_commands_end_with_the_codes_of_the_page(
+def test_commands_return_the_documented_exit_codes(
     tmp_path: Path, arguments: list[str], code: int
 ) -> None:
     import os

@@ -45,7 +45,7 @@ def within(seconds: float, holds: Callable[[], bool]) -> None:
         time.sleep(0.05)
 
 
-def test_what_was_accepted_before_sigterm_is_finished(node: RunningNode) -> None:
+def test_in_flight_requests_complete_after_sigterm(node: RunningNode) -> None:
     key = node.create_key("mara", "api")
     assert (
         node.request("POST", "/api/publish", key=key, body=random_package("big", LARGE)).status
@@ -99,7 +99,7 @@ def test_what_was_accepted_before_sigterm_is_finished(node: RunningNode) -> None
 
 
 @pytest.mark.release
-def test_a_client_that_never_ends_does_not_keep_a_node_from_stopping(node: RunningNode) -> None:
+def test_a_stalled_client_does_not_block_shutdown(node: RunningNode) -> None:
     """SIGTERM drains for thirty seconds and not for ever; compose and systemd grant thirty-five."""
     key = node.create_key("mara", "api")
     node.must_publish(random_package("big", LARGE), key)
@@ -116,7 +116,7 @@ def test_a_client_that_never_ends_does_not_keep_a_node_from_stopping(node: Runni
 
 
 @pytest.mark.release
-def test_no_request_that_reached_the_node_fails_when_it_is_stopped_under_load(
+def test_shutdown_under_load_fails_no_accepted_request(
     node: RunningNode,
 ) -> None:
     """New connections and kept ones, reads and publishes: each is answered, or was never taken."""
@@ -228,7 +228,7 @@ def cpu_seconds(node: RunningNode) -> float:
 
 
 @pytest.mark.release
-def test_a_thousand_readers_that_do_not_read_cost_little_and_harm_nobody(
+def test_a_thousand_slow_readers_use_bounded_memory_and_block_no_requests(
     node: RunningNode, record_property: Callable[[str, object], None]
 ) -> None:
     with_descriptors(node, 6000)
@@ -257,7 +257,7 @@ HEAD = "POST {} HTTP/1.1\r\nHost: hub\r\nUser-Agent: slow\r\nContent-Type: {}\r\
 
 
 @pytest.mark.release
-def test_a_thousand_writers_that_hardly_write_cost_little_and_harm_nobody(
+def test_a_thousand_slow_writers_use_bounded_memory_and_block_no_requests(
     node: RunningNode, record_property: Callable[[str, object], None]
 ) -> None:
     """Half of them send tarballs as somebody, half send parsed bodies as nobody; then all stall."""
@@ -306,7 +306,7 @@ def test_a_thousand_writers_that_hardly_write_cost_little_and_harm_nobody(
 
 
 @pytest.mark.release
-def test_a_node_without_descriptors_comes_back(node: RunningNode) -> None:
+def test_a_node_recovers_from_file_descriptor_exhaustion(node: RunningNode) -> None:
     """Who is connected is served meanwhile, and afterwards everything works as before."""
     key = node.create_key("mara", "api")
     node.must_publish(package("one"), key)
@@ -342,7 +342,7 @@ def test_a_node_without_descriptors_comes_back(node: RunningNode) -> None:
 
 
 @pytest.mark.release
-def test_a_node_that_is_killed_while_it_makes_its_tables_anew_has_all_of_them(
+def test_a_kill_during_compaction_loses_no_data(
     node: RunningNode,
 ) -> None:
     key = node.create_key("mara", "api")
@@ -370,7 +370,7 @@ def test_a_node_that_is_killed_while_it_makes_its_tables_anew_has_all_of_them(
     assert "bytes on disk before" in node.command("compact")
 
 
-def test_a_backup_without_room_leaves_nothing_and_the_node_well(
+def test_a_backup_without_disk_space_leaves_no_files_and_the_node_healthy(
     node: RunningNode, tmp_path: Path
 ) -> None:
     key = node.create_key("mara", "api")

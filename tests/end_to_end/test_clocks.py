@@ -39,7 +39,7 @@ class Clock:
 
 
 @pytest.mark.release
-def test_a_node_goes_on_when_its_clock_jumps_forth_and_back(tmp_path: Path) -> None:
+def test_a_node_tolerates_forward_and_backward_clock_jumps(tmp_path: Path) -> None:
     clock = Clock(tmp_path / "clock")
     node = RunningNode(tmp_path, clock.settings)
     try:
@@ -76,7 +76,7 @@ def test_a_node_goes_on_when_its_clock_jumps_forth_and_back(tmp_path: Path) -> N
 
 
 @pytest.mark.release
-def test_a_member_whose_clock_jumps_takes_writes_and_serves_nothing_that_was_revoked(
+def test_a_member_whose_clock_jumps_accepts_writes_and_rejects_revoked_keys(
     tmp_path: Path,
 ) -> None:
     clock = Clock(tmp_path / "clock")

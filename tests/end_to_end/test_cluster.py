@@ -67,7 +67,7 @@ def fetched(node: MemberNode, name: str) -> bytes:
     return node.request("GET", path).body
 
 
-def test_three_fresh_nodes_are_one_cluster(three: Members) -> None:
+def test_three_fresh_nodes_form_one_cluster(three: Members) -> None:
     states = [node.state() for node in three]
     assert len({state["cluster"] for state in states}) == 1
     assert len({state["leader"] for state in states}) == 1
@@ -76,7 +76,7 @@ def test_three_fresh_nodes_are_one_cluster(three: Members) -> None:
     assert len({node.public_key() for node in three}) == 1
 
 
-def test_what_one_node_published_every_node_shows(three: Members, mara: str) -> None:
+def test_a_package_published_on_one_node_is_served_by_all(three: Members, mara: str) -> None:
     for number, node in enumerate(three, start=1):
         content = package(f"seen{number}")
         node.must_publish(content, mara)
@@ -88,9 +88,7 @@ def test_what_one_node_published_every_node_shows(three: Members, mara: str) -> 
     assert len({answer.body for answer in names}) == 1
 
 
-def test_the_id_of_a_request_is_in_the_logs_of_every_node_that_worked_for_it(
-    three: Members, mara: str
-) -> None:
+def test_the_request_id_is_logged_by_every_node_involved(three: Members, mara: str) -> None:
     published, asked = "5eed" * 8, "a5ced" * 8
     first, second, third = three
     headers = {"x-request-id": published, "content-type": "application/octet-stream"}
@@ -140,9 +138,7 @@ def test_an_account_that_is_suspended_at_one_node_is_refused_by_every_other(
             assert node.request("GET", "/api/users/me", key=secret).status == status
 
 
-def test_a_node_that_was_cut_off_refuses_what_was_revoked_meanwhile(
-    three: Members, mara: str
-) -> None:
+def test_a_frozen_node_rejects_a_key_revoked_while_it_was_frozen(three: Members, mara: str) -> None:
     secret = three.nodes[0].create_key("mara", "api", name="cut")
     frozen = three.others(three.leader)[0]
     assert frozen.request("GET", "/api/users/me", key=secret).status == 200
@@ -159,7 +155,9 @@ def test_a_node_that_was_cut_off_refuses_what_was_revoked_meanwhile(
     assert frozen.request("GET", "/api/users/me", key=secret).status == 401
 
 
-def test_a_write_goes_on_when_the_leader_dies_and_it_catches_up(three: Members, mara: str) -> None:
+def test_writes_continue_after_a_leader_crash_and_the_old_leader_catches_up(
+    three: Members, mara: str
+) -> None:
     dead = three.leader
     living = three.others(dead)
     dead.kill()
@@ -184,7 +182,7 @@ def _until_published(node: MemberNode, content: bytes, key: str) -> Answer:
     return until(once, "published")
 
 
-def test_a_published_object_outlives_the_disk_of_its_node(three: Members, mara: str) -> None:
+def test_a_published_object_survives_the_loss_of_its_node(three: Members, mara: str) -> None:
     content = package("durable")
     first = three.nodes[0]
     first.must_publish(content, mara)
@@ -193,9 +191,7 @@ def test_a_published_object_outlives_the_disk_of_its_node(three: Members, mara: 
         assert fetched(node, "durable") == content
 
 
-def test_without_a_quorum_a_node_reads_and_says_that_it_cannot_write(
-    three: Members, mara: str
-) -> None:
+def test_without_a_quorum_a_node_serves_reads_and_rejects_writes(three: Members, mara: str) -> None:
     content = package("readable")
     left = three.nodes[0]
     left.must_publish(content, mara)
@@ -249,7 +245,7 @@ def test_without_a_quorum_rebar3_fetches_with_a_known_key_and_gives_up_with_anot
     assert after.fetched() == set()
 
 
-def test_only_insiders_see_versions_addresses_and_disks(three: Members, mara: str) -> None:
+def test_the_public_status_omits_version_and_disk_space(three: Members, mara: str) -> None:
     node = three.nodes[0]
     assert {"version", "disk_free"}.isdisjoint(node.state())
     told = json.loads(node.command("cluster", "status", "--json"))
@@ -258,19 +254,19 @@ def test_only_insiders_see_versions_addresses_and_disks(three: Members, mara: st
     assert members.SECRET not in json.dumps(told)
 
 
-def test_a_snapshot_is_taken_by_the_operators_word(three: Members) -> None:
+def test_an_operator_can_trigger_a_snapshot(three: Members) -> None:
     value = json.loads(three.nodes[0].command("cluster", "snapshot", "--json"))
     assert (Path(value["folder"]) / "META").is_file()
 
 
-def test_the_leader_can_be_moved(three: Members) -> None:
+def test_leadership_can_be_transferred(three: Members) -> None:
     before = three.leader
     to = three.others(before)[0]
     assert before.command("cluster", "transfer", to.name) == f"{to.name} is now the leader"
     until(lambda: three.leader is to, f"{to.name} leads")
 
 
-def test_joining_and_leaving_take_an_administrator(three: Members, mara: str) -> None:
+def test_joining_and_leaving_require_an_administrator(three: Members, mara: str) -> None:
     node = three.nodes[0]
     for path in ("/api/cluster/join", "/api/cluster/leave"):
         assert node.request("POST", path).status == 401
@@ -281,7 +277,7 @@ def test_joining_and_leaving_take_an_administrator(three: Members, mara: str) ->
 @pytest.mark.parametrize(
     ("program", "rounds"), [("nginx", 3), pytest.param("haproxy", 3, marks=pytest.mark.long)]
 )
-def test_rebar3_publishes_and_fetches_behind_one_address_while_nodes_die(
+def test_rebar3_publishes_and_fetches_through_a_load_balancer_during_node_failures(
     three: Members, mara: str, tmp_path: Path, program: str, rounds: int
 ) -> None:
     _nodes_die(three, mara, tmp_path, program, f"short_{program}", rounds=rounds)

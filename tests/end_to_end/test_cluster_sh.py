@@ -126,7 +126,7 @@ def test_a_replica_joins_and_is_promoted_and_demoted(checkout: Checkout) -> None
     wait_for_role("replica")
 
 
-def test_three_terminals_become_a_cluster_and_part_again(checkout: Checkout) -> None:
+def test_three_nodes_join_and_leave_a_cluster(checkout: Checkout) -> None:
     assert checkout.run("status").returncode == 3
     for name in NAMES:
         checkout.start(name)
@@ -175,7 +175,7 @@ def test_three_terminals_become_a_cluster_and_part_again(checkout: Checkout) -> 
     assert checkout.run("status").returncode == 3
 
 
-def test_fresh_nodes_form_by_themselves(checkout: Checkout) -> None:
+def test_fresh_nodes_form_a_cluster_automatically(checkout: Checkout) -> None:
     for name in NAMES:
         checkout.start(name, CLUSTERING_ENABLED="true")
     until(lambda: members(checkout) == dict.fromkeys(NAMES, 3), "a cluster")

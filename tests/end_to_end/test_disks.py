@@ -42,7 +42,7 @@ def reads_go_on(node: RunningNode) -> None:
         assert node.request("GET", path).status == 200, path
 
 
-def test_a_full_disk_refuses_writes_and_backups_and_takes_them_again_when_there_is_room(
+def test_a_full_disk_rejects_writes_and_backups_until_space_is_freed(
     tmp_path: Path, small_disk: Path
 ) -> None:
     node = RunningNode(tmp_path, {})
@@ -74,7 +74,7 @@ def test_a_full_disk_refuses_writes_and_backups_and_takes_them_again_when_there_
         assert node.stop() == 0
 
 
-async def test_a_disk_that_fills_during_a_snapshot_costs_the_snapshot_and_nothing_else(
+async def test_a_disk_that_fills_during_a_snapshot_fails_only_the_snapshot(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Somebody else takes the room after the look at what is free."""
@@ -109,7 +109,7 @@ def breaking_disk(tmp_path: Path) -> Iterator[BreakingDisk]:
 
 
 @pytest.mark.release
-def test_a_disk_that_became_read_only_serves_reads_until_it_is_mended(
+def test_a_node_with_a_read_only_disk_serves_reads_and_recovers(
     tmp_path: Path, breaking_disk: BreakingDisk
 ) -> None:
     node = RunningNode(tmp_path, {})

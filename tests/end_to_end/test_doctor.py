@@ -31,7 +31,7 @@ def findings(node: RunningNode) -> tuple[int, dict[str, dict[str, str]]]:
     return output.code, {each["about"]: each for each in json.loads(output.stdout)["findings"]}
 
 
-def test_a_healthy_node_has_nothing_bad(node: RunningNode) -> None:
+def test_a_healthy_node_passes_all_checks(node: RunningNode) -> None:
     code, found = findings(node)
     assert code == 0, found
     for about in (
@@ -49,7 +49,7 @@ def test_a_healthy_node_has_nothing_bad(node: RunningNode) -> None:
     assert found["backups"]["level"] == "note"
 
 
-def test_what_is_bad_is_said_with_its_fix(tmp_path: Path) -> None:
+def test_problems_are_reported_with_their_fixes(tmp_path: Path) -> None:
     (tmp_path / "data").mkdir()
     secret = tmp_path / "data/secret"
     secret.write_text("s" * 64)
@@ -101,7 +101,7 @@ needs_curl = pytest.mark.skipif(  # in CI a missing tool is a failure
 
 
 @needs_curl
-def test_a_machine_that_is_set_up_is_told_so(node: RunningNode, tmp_path: Path) -> None:
+def test_client_script_accepts_a_configured_machine(node: RunningNode, tmp_path: Path) -> None:
     output = machine(node, tmp_path, f"hub {node.url} public\n")
     assert output.code == 0, output
     assert f"ok    the hub is reachable at {node.url}" in output.stdout
@@ -136,7 +136,7 @@ def test_a_machine_that_is_set_up_is_told_so(node: RunningNode, tmp_path: Path) 
         ("hub {url} SHA256:other x\n", {}, "curl -fsSo hub.pem {url}/public_key && mix hex.repo "),
     ],
 )
-def test_what_is_wrong_on_a_machine_comes_with_the_line_that_mends_it(
+def test_client_script_prints_the_command_that_fixes_a_problem(
     node: RunningNode, tmp_path: Path, repos: str, environ: dict[str, str], fix: str
 ) -> None:
     given = {name: text.format(url=node.url) for name, text in environ.items()}
@@ -147,7 +147,7 @@ def test_what_is_wrong_on_a_machine_comes_with_the_line_that_mends_it(
 
 @needs_curl
 @pytest.mark.mix
-def test_every_set_up_that_the_docs_show_is_a_good_one(node: RunningNode, tmp_path: Path) -> None:
+def test_client_script_accepts_every_documented_setup(node: RunningNode, tmp_path: Path) -> None:
     """By the real mix, with the lines of the manual and the README."""
     pages = ("docs/developers.md", "docs/clients.md", "README.md")
     lines = "".join((ROOT / page).read_text() for page in pages)
@@ -175,7 +175,9 @@ def test_every_set_up_that_the_docs_show_is_a_good_one(node: RunningNode, tmp_pa
 
 
 @needs_curl
-def test_a_key_that_works_is_told_so_and_never_shown(node: RunningNode, tmp_path: Path) -> None:
+def test_client_script_accepts_a_valid_key_and_never_prints_it(
+    node: RunningNode, tmp_path: Path
+) -> None:
     node.create_user("mara")
     key = node.create_key("mara", "api")
     repos = f"hub {node.url} {node.fingerprint()} x\n"
@@ -200,7 +202,7 @@ def test_client_script_checks_the_repository_key(node, tmp_path, permission, cod
 
 
 @needs_curl
-def test_a_hub_that_is_away_is_told_apart(node: RunningNode, tmp_path: Path) -> None:
+def test_client_script_reports_an_unreachable_hub(node: RunningNode, tmp_path: Path) -> None:
     script = node.command("doctor", "client", "--url", f"http://127.0.0.1:{free_ports(1)[0]}")
     done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False)
     assert done.returncode == 1
@@ -208,5 +210,5 @@ def test_a_hub_that_is_away_is_told_apart(node: RunningNode, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
-def test_shells_can_complete(node: RunningNode, shell: str) -> None:
+def test_shell_completion_scripts_are_generated(node: RunningNode, shell: str) -> None:
     assert "_HEXHUB_COMPLETE" in node.command("completion", shell)

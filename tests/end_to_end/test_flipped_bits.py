@@ -34,7 +34,7 @@ def counted(node: RunningNode, name: str) -> int:
 
 
 @pytest.mark.release
-def test_a_member_repairs_it_from_a_peer(tmp_path: Path) -> None:
+def test_a_member_repairs_a_corrupt_object_from_a_peer(tmp_path: Path) -> None:
     (tmp_path / "cluster").mkdir()
     members = start(tmp_path / "cluster", 3)
     try:
@@ -78,7 +78,7 @@ def test_a_node_repairs_its_copy_from_the_bucket(tmp_path: Path, bucket: dict[st
 
 
 @pytest.mark.release
-def test_a_lone_node_serves_none_of_it_and_says_so_until_it_is_put_back_from_a_backup(
+def test_a_single_node_reports_and_never_serves_a_corrupt_object_until_it_is_restored(
     tmp_path: Path,
 ) -> None:
     node = RunningNode(tmp_path, {})

@@ -84,7 +84,7 @@ def _project(folder: Path, name: str, code: str) -> None:
     (folder / name / "src" / f"{name}.gleam").write_text(code)
 
 
-def test_what_gleam_publishes_it_fetches_and_retires(machine: Machine, tmp_path: Path) -> None:
+def test_gleam_publishes_fetches_and_retires(machine: Machine, tmp_path: Path) -> None:
     _project(tmp_path, "seed", 'pub fn answer() -> String {\n  "seed"\n}\n')
     _project(tmp_path, "garden", "import seed\n\npub fn main() {\n  seed.answer()\n}\n")
 

@@ -84,7 +84,7 @@ def test_a_golden_tarball_is_published_or_refused_with_the_stated_field(
     }
 
 
-def test_accepted_tarballs_are_served_as_they_came(
+def test_accepted_tarballs_are_served_unchanged(
     node: RunningNode, answers: dict[str, Answer]
 ) -> None:
     for case in GOOD:
@@ -137,7 +137,7 @@ def test_a_bad_tarball_is_refused_with_a_reason(
         assert errors["tar"].strip()
 
 
-def test_an_organization_may_leave_out_what_only_public_packages_need(
+def test_private_packages_may_omit_fields_that_public_packages_require(
     node: RunningNode, mara: str, needed: None
 ) -> None:
     node.create_organization("acme", admin="mara")

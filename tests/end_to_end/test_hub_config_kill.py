@@ -29,7 +29,7 @@ def set_up(folder: Path, name: str) -> Path:
 
 
 @pytest.mark.release
-def test_a_kill_leaves_the_old_set_up_or_the_new_one(tmp_path: Path) -> None:
+def test_a_kill_leaves_the_old_or_the_new_configuration(tmp_path: Path) -> None:
     random_ = random.Random(7)
     files = [set_up(tmp_path, name) for name in ("spring", "autumn")]
     node = RunningNode(tmp_path, {"HEXHUB_README_PICTURES": "false"})

@@ -65,7 +65,7 @@ def static_registry(folder: Path, bodies: dict[str, bytes]) -> Path:
     return folder
 
 
-def test_a_static_registry_comes_over_with_its_retirements(
+def test_a_static_registry_is_imported_with_its_retirements(
     node: RunningNode, tmp_path: Path
 ) -> None:
     bodies = {version: package("decimal", version) for version in ("1.0.0", "1.10.0", "1.9.0")}
@@ -84,7 +84,7 @@ def test_a_static_registry_comes_over_with_its_retirements(
     assert report["counts"]["release there"] == 3
 
 
-def test_tarballs_that_are_not_what_the_registry_says_are_left_out(
+def test_tarballs_that_do_not_match_the_registry_are_skipped(
     node: RunningNode, tmp_path: Path
 ) -> None:
     bodies = {"1.0.0": package("decimal", "1.0.0"), "1.1.0": package("decimal", "1.1.0")}
@@ -109,7 +109,7 @@ def phoenix_backup(path: Path, files: dict[str, bytes]) -> Path:
     return path
 
 
-def test_a_phoenix_backup_comes_over_with_users_owners_and_docs(
+def test_a_phoenix_backup_is_imported_with_users_owners_and_docs(
     node: RunningNode, tmp_path: Path
 ) -> None:
     body = package("decimal")
@@ -161,7 +161,7 @@ def test_a_phoenix_backup_comes_over_with_users_owners_and_docs(
 
 
 @pytest.mark.parametrize("files", [{}, {"manifest.json": b"{}", "users.json": b"{"}])
-def test_what_is_no_such_backup_is_refused(tmp_path: Path, files: dict[str, bytes]) -> None:
+def test_an_invalid_phoenix_backup_is_rejected(tmp_path: Path, files: dict[str, bytes]) -> None:
     path = phoenix_backup(tmp_path / "backup.tar", files)
     output = run(
         [sys.executable, "-m", "hexhub", "import", "phoenix", str(path), "--user", "mara"],

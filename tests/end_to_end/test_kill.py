@@ -96,7 +96,7 @@ def doomed(tmp_path: Path) -> RunningNode:
 
 
 @pytest.mark.parametrize("rounds", [2, pytest.param(5, marks=pytest.mark.release)])
-def test_what_was_acknowledged_survives_kill_9(doomed: RunningNode, rounds: int) -> None:
+def test_acknowledged_writes_survive_kill_9(doomed: RunningNode, rounds: int) -> None:
     try:
         crash(doomed, rounds=rounds)
     finally:
@@ -104,7 +104,7 @@ def test_what_was_acknowledged_survives_kill_9(doomed: RunningNode, rounds: int)
 
 
 @pytest.mark.long
-def test_what_was_acknowledged_survives_kill_9_a_hundred_times(doomed: RunningNode) -> None:
+def test_acknowledged_writes_survive_kill_9_a_hundred_times(doomed: RunningNode) -> None:
     try:
         crash(doomed, rounds=100)
     finally:

@@ -42,7 +42,7 @@ def collector() -> Iterator[tuple[str, list[tuple[str, bytes]]]]:
         thread.join()
 
 
-def test_lines_are_json_and_hold_no_secret_and_spans_hold_none(tmp_path: Path) -> None:
+def test_logs_are_json_and_neither_logs_nor_spans_contain_secrets(tmp_path: Path) -> None:
     with collector() as (endpoint, came):
         _use(tmp_path, endpoint)
     assert {path for path, _ in came} == {"/v1/traces"}

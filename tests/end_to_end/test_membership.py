@@ -53,7 +53,7 @@ def _healthy(count: int, *nodes: MemberNode) -> None:
 
 
 @pytest.mark.release
-def test_one_node_with_data_becomes_three_and_they_come_and_go(lone: Members) -> None:
+def test_a_node_with_data_grows_to_three_and_members_leave_and_rejoin(lone: Members) -> None:
     first, second, third = lone.nodes
     assert second.command("cluster", "join", _address(first)) == f"joined {_address(first)}"
     _healthy(2, first, second)
@@ -120,7 +120,7 @@ def _the_last_disk_is_a_cluster_again(lone: Members) -> None:
     _healthy(1, first)
 
 
-def test_fresh_nodes_on_one_machine_meet_without_any_list(tmp_path: Path) -> None:
+def test_fresh_nodes_on_one_machine_discover_each_other(tmp_path: Path) -> None:
     # A secret of its own: nodes of other tests run from this checkout too.
     nodes = members.start(
         tmp_path,
@@ -137,7 +137,7 @@ def test_fresh_nodes_on_one_machine_meet_without_any_list(tmp_path: Path) -> Non
 
 
 @pytest.mark.release
-def test_a_member_that_was_removed_while_away_knows_that_it_is_out(lone: Members) -> None:
+def test_a_member_removed_while_offline_detects_its_removal(lone: Members) -> None:
     first, second, third = lone.nodes
     for node in (second, third):
         node.command("cluster", "join", _address(first))
@@ -151,7 +151,7 @@ def test_a_member_that_was_removed_while_away_knows_that_it_is_out(lone: Members
 
 
 @pytest.mark.release
-def test_without_the_secret_or_with_a_name_that_is_taken_nobody_joins(
+def test_joining_with_a_wrong_secret_or_a_duplicate_name_is_rejected(
     lone: Members, tmp_path: Path
 ) -> None:
     first, second, _ = lone.nodes

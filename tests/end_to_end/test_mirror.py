@@ -123,7 +123,7 @@ def test_rebar3_fetches_and_compiles_through_the_transparent_mirror(
     assert project.compiled("trunk")
 
 
-def test_rebar3_finds_own_and_upstream_packages_on_one_shelf(
+def test_rebar3_fetches_local_and_upstream_packages_from_one_repository(
     node: RunningNode, mara: str, tmp_path: Path
 ) -> None:
     files = rebar3_project("mine", "0.1.0", ["soil"])
@@ -136,7 +136,7 @@ def test_rebar3_finds_own_and_upstream_packages_on_one_shelf(
     assert project.fetched() == {"mine", "trunk", "soil"}
 
 
-def test_mix_fetches_through_the_transparent_mirror_and_from_the_shelf(
+def test_mix_fetches_through_the_transparent_mirror_and_the_merged_repository(
     node: RunningNode, upstream_key: Path, tmp_path: Path
 ) -> None:
     hub_key = tmp_path / "hub.pem"
@@ -161,7 +161,9 @@ def _mix_fetches(directory: Path, key: Path, variables: dict[str, str], options:
     assert '"hexpm"' in (project / "mix.lock").read_text()
 
 
-def test_a_name_of_the_upstream_is_the_operators_to_allow(node: RunningNode, mara: str) -> None:
+def test_publishing_an_upstream_name_requires_operator_permission(
+    node: RunningNode, mara: str
+) -> None:
     body = tarball("trunk", "9.0.0", rebar3_project("trunk", "9.0.0"))
     refused = node.publish(body, mara)
     assert refused.status == 422
@@ -183,7 +185,7 @@ def test_names_are_reserved_by_a_pattern(node: RunningNode) -> None:
     assert node.try_command("package", "reserve", "*").code == 5
 
 
-def test_rules_are_tried_set_explained_and_taken_back(node: RunningNode, tmp_path: Path) -> None:
+def test_rules_are_tested_set_explained_and_removed(node: RunningNode, tmp_path: Path) -> None:
     lock = str(_lock(tmp_path))
     tried = node.try_command("rules", "test", "--lock", lock, "--deny", "soil")
     assert (tried.code, "1 of 2" in tried.text) == (5, True)
@@ -206,7 +208,7 @@ def test_rules_are_tried_set_explained_and_taken_back(node: RunningNode, tmp_pat
     assert node.try_command("rules", "cooldown", "soon").code == 5
 
 
-def test_all_that_a_project_needs_is_fetched_ahead(node: RunningNode, tmp_path: Path) -> None:
+def test_all_dependencies_of_a_project_are_prefetched(node: RunningNode, tmp_path: Path) -> None:
     lock = str(_lock(tmp_path))
     for _ in range(2):  # what is there is not fetched again
         said = json.loads(node.command("mirror", "add", "--lock", lock, "--with-docs", "--json"))
@@ -221,7 +223,7 @@ def test_all_that_a_project_needs_is_fetched_ahead(node: RunningNode, tmp_path: 
     assert "0 damaged" in node.command("mirror", "verify")
 
 
-def test_what_cannot_be_fetched_ahead_is_named_and_the_exit_code_tells(
+def test_prefetch_failures_are_listed_and_set_the_exit_code(
     node: RunningNode, tmp_path: Path
 ) -> None:
     lock = tmp_path / "mix.lock"
@@ -239,7 +241,7 @@ def test_what_cannot_be_fetched_ahead_is_named_and_the_exit_code_tells(
     assert node.try_command("mirror", "add", "--lock", str(tmp_path / "bad.lock")).code == 2
 
 
-def test_kept_copies_are_evicted_by_name_and_by_quota(node: RunningNode) -> None:
+def test_cached_copies_are_evicted_by_name_and_by_quota(node: RunningNode) -> None:
     before = node.command("mirror", "show", "soil")
     assert "would be evicted" in node.command("mirror", "evict", "soil", "--dry-run")
     assert node.command("mirror", "show", "soil") == before
@@ -289,7 +291,7 @@ def test_a_mirror_is_carried_over_an_air_gap_and_verified_on_the_other_side(
         assert inside.stop() == 0
 
 
-def test_an_export_that_was_changed_on_the_way_is_refused(
+def test_a_tampered_export_is_rejected(
     bundle: Path, upstream: RunningNode, upstream_key: Path, tmp_path: Path
 ) -> None:
     data = bytearray(bundle.read_bytes())
@@ -312,7 +314,7 @@ def test_an_export_that_was_changed_on_the_way_is_refused(
 
 
 @pytest.mark.release
-def test_a_rule_holds_in_every_process_of_a_node_from_the_moment_that_it_is_set(
+def test_a_rule_applies_immediately_in_every_process_of_a_node(
     upstream: RunningNode, upstream_key: Path, tmp_path: Path
 ) -> None:
     """Each request is a connection of its own, so the kernel spreads them over the processes."""
@@ -339,7 +341,7 @@ def _nothing_is_left_of(node: RunningNode, path: str) -> None:
 
 @pytest.mark.release
 @pytest.mark.parametrize("path", ["/packages/fir", "/tarballs/fir-1.0.0.tar"])
-def test_rebar3_fails_when_the_upstream_is_killed_in_mid_fetch_and_goes_on_when_it_is_back(
+def test_rebar3_fails_when_the_upstream_dies_mid_fetch_and_succeeds_after_its_restart(
     node: RunningNode,
     upstream: RunningNode,
     upstream_key: Path,
@@ -402,7 +404,7 @@ def test_the_upstream_dies_and_new_machines_still_fetch(
     assert node.request("GET", "/health").status == 200
 
 
-def test_a_node_that_starts_without_its_upstream_serves_what_it_has(
+def test_a_node_that_starts_without_its_upstream_serves_cached_and_local_packages(
     node: RunningNode, bundle: Path
 ) -> None:
     node.stop()

@@ -61,7 +61,7 @@ def _asked(upstream: RunningNode) -> dict[str, int]:
     return found
 
 
-def test_nodes_that_miss_the_same_file_at_once_ask_the_upstream_once(
+def test_concurrent_cache_misses_on_all_nodes_cause_one_upstream_request(
     upstream: RunningNode, nodes: Members
 ) -> None:
     before = _asked(upstream)
@@ -93,7 +93,7 @@ def test_an_upstream_removal_fails_the_gate_on_every_node(
     members.until(lambda: {gate(node, "1.0.1") for node in nodes} == {422}, "its replication")
 
 
-def test_a_rule_that_is_set_at_one_node_holds_at_all(nodes: Members) -> None:
+def test_a_rule_set_on_one_node_applies_on_all(nodes: Members) -> None:
     path = "/tarballs/soil-1.0.0.tar"
     assert {node.request("GET", path).status for node in nodes} == {200}
     nodes.nodes[0].command("rules", "deny", "soil")
@@ -103,7 +103,7 @@ def test_a_rule_that_is_set_at_one_node_holds_at_all(nodes: Members) -> None:
     assert {node.request("GET", path).status for node in nodes} == {200}
 
 
-def test_what_one_node_fetched_all_serve_when_the_upstream_and_that_node_are_gone(
+def test_cached_packages_survive_the_loss_of_the_upstream_and_the_fetching_node(
     upstream: RunningNode, nodes: Members, tmp_path: Path
 ) -> None:
     key = upstream.public_key()

@@ -80,7 +80,7 @@ def test_a_package_and_its_docs_are_published(node: RunningNode, published: str)
     assert dependencies == [("seed", "~> 1.0")]
 
 
-def test_a_public_tree_is_fetched_from_the_one_shelf_and_runs(
+def test_a_public_dependency_tree_is_fetched_from_the_merged_repository_and_runs(
     node: RunningNode, bench: Bench, published: str, tmp_path: Path
 ) -> None:
     project = write_project(tmp_path, "garden", "0.1.0", '[{:sprout, "~> 0.2"}]')
@@ -102,7 +102,7 @@ def test_a_private_package_is_fetched_from_the_repository_of_its_organization(
     assert (project / "deps" / "kernel_oil" / "lib" / "kernel_oil.ex").exists()
 
 
-def test_all_organizations_under_one_name_go_on_working(
+def test_organizations_work_under_one_repository_name(
     node: RunningNode, bench: Bench, private: None, tmp_path: Path
 ) -> None:
     """Added once as `hub`, for Hex before 2.3 and from 2.5 on."""
@@ -120,7 +120,7 @@ def test_all_organizations_under_one_name_go_on_working(
         assert '"hub:acme"' in (project / "mix.lock").read_text()
 
 
-def test_a_private_package_brings_its_private_and_its_public_dependencies(
+def test_a_private_package_is_fetched_with_its_private_and_public_dependencies(
     node: RunningNode, bench: Bench, private: None, tmp_path: Path
 ) -> None:
     project = write_project(tmp_path, "mill", "0.1.0", '[{:press, "~> 0.3", repo: "acme"}]')
@@ -130,7 +130,7 @@ def test_a_private_package_brings_its_private_and_its_public_dependencies(
     assert release.status == 404, "private, so unknown to a stranger"
 
 
-def test_an_optional_dependency_stays_out_and_a_renamed_one_comes(
+def test_an_optional_dependency_is_skipped_and_a_renamed_one_is_fetched(
     node: RunningNode, mara: str, bench: Bench, tmp_path: Path
 ) -> None:
     for name, app in (("moss", "moss"), ("fern_fork", "fern")):
@@ -149,7 +149,7 @@ def test_an_optional_dependency_stays_out_and_a_renamed_one_comes(
     assert {each.name for each in (project / "deps").iterdir()} == {"rock", "fern"}
 
 
-def test_a_private_package_is_not_there_without_a_key(
+def test_a_private_package_cannot_be_fetched_without_a_key(
     node: RunningNode, bench: Bench, private: None, tmp_path: Path
 ) -> None:
     stranger = Mix(tmp_path / "home", {"HEX_MIRROR": node.url})
@@ -186,7 +186,7 @@ def test_info_shows_a_package_and_a_release(bench: Bench, published: str) -> Non
     assert "Published by: mara" in release
 
 
-def test_info_of_an_unknown_package_says_so(bench: Bench) -> None:
+def test_info_reports_an_unknown_package(bench: Bench) -> None:
     output = bench.publisher.try_run(bench.projects, "hex.info", "no_such_package")
     assert output.code == 1
     assert "No package with name no_such_package" in output.text
@@ -263,7 +263,7 @@ def test_docs_are_published_again_and_reverted_alone(
     assert node.request("GET", "/repo/tarballs/thistle-1.0.0.tar").status == 200
 
 
-def test_publishing_twice_needs_leave_to_replace(
+def test_republishing_requires_the_replace_flag(
     node: RunningNode, bench: Bench, tmp_path: Path
 ) -> None:
     project = write_project(tmp_path, "umbel", "1.0.0")
@@ -284,7 +284,7 @@ def test_a_release_is_reverted(node: RunningNode, bench: Bench, tmp_path: Path) 
         assert node.request("GET", path).status == 404
 
 
-def test_a_dependency_that_is_gone_is_named_to_the_publisher(bench: Bench, tmp_path: Path) -> None:
+def test_publishing_reports_a_missing_dependency(bench: Bench, tmp_path: Path) -> None:
     xylem = write_project(tmp_path, "xylem", "1.0.0")
     bench.publisher.run(xylem, "hex.publish", "package", "--yes")
     willow = write_project(tmp_path, "willow", "1.0.0", '[{:xylem, "~> 1.0"}]')
@@ -295,7 +295,7 @@ def test_a_dependency_that_is_gone_is_named_to_the_publisher(bench: Bench, tmp_p
     assert 'package does not exist in repository "hexpm"' in output.text
 
 
-def test_a_wrong_key_is_told_as_such(node: RunningNode, bench: Bench, tmp_path: Path) -> None:
+def test_an_invalid_key_is_reported(node: RunningNode, bench: Bench, tmp_path: Path) -> None:
     stranger = Mix(tmp_path / "home", {"HEX_API_URL": node.url + "/api", "HEX_API_KEY": "0" * 32})
     project = write_project(tmp_path, "yarrow", "1.0.0")
     output = stranger.try_run(project, "hex.publish", "package", "--yes")

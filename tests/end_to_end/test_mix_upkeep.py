@@ -40,13 +40,13 @@ def project(developer: Mix, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return meadow
 
 
-def test_outdated_tells_of_a_newer_release(developer: Mix, project: Path) -> None:
+def test_outdated_reports_a_newer_release(developer: Mix, project: Path) -> None:
     output = developer.try_run(project, "hex.outdated")
     assert output.code == 1, "this is how the client says that something is outdated"
     assert re.search(r"fern.*1\.0\.0.*1\.1\.0", output.text)
 
 
-def test_diff_tells_what_changed_between_two_releases(
+def test_diff_shows_the_changes_between_two_releases(
     developer: Mix, project: Path, tmp_path: Path
 ) -> None:
     text = developer.try_run(tmp_path, "hex.package", "diff", "fern", "1.0.0..1.1.0").text
@@ -55,7 +55,7 @@ def test_diff_tells_what_changed_between_two_releases(
     assert "mix.exs" in text
 
 
-def test_a_package_is_handed_over(
+def test_package_ownership_is_transferred(
     node: RunningNode, developer: Mix, project: Path, tmp_path: Path
 ) -> None:
     node.create_user("otto")
@@ -69,7 +69,7 @@ def test_a_package_is_handed_over(
     assert [owner["username"] for owner in owners] == ["otto"]
 
 
-def test_keys_of_an_organization_are_made_listed_and_revoked(
+def test_organization_keys_are_created_listed_and_revoked(
     node: RunningNode, developer: Mix, tmp_path: Path
 ) -> None:
     node.create_organization("forest", admin="mara")

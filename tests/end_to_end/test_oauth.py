@@ -239,7 +239,7 @@ def test_an_exchanged_key_fetches_and_survives_a_restart(
     assert node.request("GET", "/repos/acme/names", key=bearer).status == 404
 
 
-def test_the_operator_signs_somebody_out_and_ends_a_lost_second_factor(
+def test_the_operator_revokes_sessions_and_resets_two_factor_authentication(
     node: RunningNode, account: Account
 ) -> None:
     node.command("user", "sign-out", "mara")
@@ -250,7 +250,7 @@ def test_the_operator_signs_somebody_out_and_ends_a_lost_second_factor(
     assert browser.get("/dashboard").status == 200
 
 
-def test_the_operator_makes_lists_and_removes_clients(node: RunningNode) -> None:
+def test_the_operator_creates_lists_and_removes_clients(node: RunningNode) -> None:
     made = node.command(
         "client",
         "create",
@@ -274,7 +274,7 @@ def test_the_operator_makes_lists_and_removes_clients(node: RunningNode) -> None
     assert node.try_command("client", "remove", client_id).code == 3
 
 
-def test_the_operator_deletes_an_account_for_good(node: RunningNode) -> None:
+def test_the_operator_deletes_an_account_permanently(node: RunningNode) -> None:
     node.create_user("nils")
     key = node.create_key("nils", "api")
     assert node.try_command("user", "delete", "nils", stdin="n\n").code != 0

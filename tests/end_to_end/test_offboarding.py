@@ -14,7 +14,9 @@ USER = "urn:ietf:params:scim:schemas:core:2.0:User"
 PATCH = "urn:ietf:params:scim:api:messages:2.0:PatchOp"
 
 
-async def test_a_leaver_is_refused_everywhere_at_once(tmp_path_factory, tmp_path):
+async def test_a_deprovisioned_user_is_rejected_by_every_node_immediately(
+    tmp_path_factory, tmp_path
+):
     acme = RealProvider(installed(tmp_path_factory), tmp_path)
     nodes = members.start(
         tmp_path_factory.mktemp("nodes"), 3, **acme.settings(), PASSWORD_SIGN_IN="false"

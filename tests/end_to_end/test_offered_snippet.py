@@ -36,7 +36,7 @@ def settings(upstream, tmp_path_factory):
 
 
 @pytest.mark.parametrize("path", ["", "/repo"], ids=["transparent", "merged"])
-def test_mix_installs_the_offered_line(node, upstream, tmp_path, path):
+def test_mix_installs_the_offered_dependency_snippet(node, upstream, tmp_path, path):
     node.command("rules", "cooldown", "7d")
     node.command("rules", "allow", "elm", "--version", "< 1.2.0")
     page = node.request("GET", "/packages/elm", headers={"Accept": "text/html"}).body.decode()

@@ -28,7 +28,7 @@ def lines(page: str) -> list[str]:
 
 
 @pytest.mark.release
-def test_the_lines_on_installing_and_storage_do_what_the_pages_say(
+def test_documented_installation_and_storage_commands_work(
     tmp_path: Path, bucket: Mapping[str, str]
 ) -> None:
     node = RunningNode(tmp_path, {**bucket, "STORAGE_TYPE": "local"})

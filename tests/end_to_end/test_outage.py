@@ -75,7 +75,7 @@ class Way:
 
 @pytest.mark.release
 @pytest.mark.parametrize("kind", ["s3", pytest.param("hybrid", marks=pytest.mark.long)])
-def test_nothing_is_lost_or_half_published_when_the_bucket_is_away(
+def test_nothing_is_lost_or_partially_published_during_an_s3_outage(
     tmp_path: Path, bucket: Mapping[str, str], kind: str
 ) -> None:
     way = Way(int(bucket["AWS_S3_PORT"]))

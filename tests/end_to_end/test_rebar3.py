@@ -96,7 +96,7 @@ def test_the_highest_release_that_satisfies_the_requirements_is_locked_with_its_
     assert checksums["1.2.0"].upper() in lock
 
 
-def test_the_registry_tells_optional_and_renamed_dependencies(node: RunningNode) -> None:
+def test_the_registry_lists_optional_and_renamed_dependencies(node: RunningNode) -> None:
     trunk = read_package(node.request("GET", "/repo/packages/trunk").body, node.public_key())
     assert (trunk.name, trunk.repository) == ("trunk", "hexpm")
     (release,) = trunk.releases
@@ -109,7 +109,7 @@ def test_the_registry_tells_optional_and_renamed_dependencies(node: RunningNode)
     assert {each.repository for each in release.dependencies} == {None}
 
 
-def test_a_release_published_a_moment_ago_is_found_at_once(
+def test_a_new_release_is_resolved_immediately(
     node: RunningNode, mara: str, tmp_path: Path
 ) -> None:
     node.must_publish(tarball("dew", "0.0.1", rebar3_project("dew", "0.0.1")), mara)
@@ -142,7 +142,7 @@ def test_a_private_package_cannot_be_fetched_without_its_key(
     assert project.fetched() == set()
 
 
-def test_a_key_that_may_not_read_the_organization_learns_no_more_than_a_stranger(
+def test_an_unauthorized_key_cannot_distinguish_private_from_unknown_packages(
     node: RunningNode, private: None, mara: str
 ) -> None:
     """404 for a private name, the same as for one that does not exist."""
@@ -154,7 +154,7 @@ def test_a_key_that_may_not_read_the_organization_learns_no_more_than_a_stranger
     assert real.body == unknown.body == nowhere.body == stranger.body
 
 
-def test_a_registry_of_another_key_is_refused_by_the_client(
+def test_a_registry_signed_with_another_key_is_rejected_by_the_client(
     node: RunningNode, tmp_path: Path
 ) -> None:
     other = rsa.generate_private_key(65537, 2048).public_key()

@@ -34,7 +34,7 @@ def _package(name: str, version: str = "1.0.0") -> bytes:
 # credentials
 
 
-def test_user_auth_makes_three_keys_from_the_password(node: RunningNode, mara: str) -> None:
+def test_user_auth_creates_three_keys_with_the_password(node: RunningNode, mara: str) -> None:
     made = Rebar3Hex(node, basic("mara")).create_key("laptop", ("api", None))
     assert made.status == 201
     assert made.headers["location"] == "/api/keys/laptop"
@@ -47,7 +47,7 @@ def test_user_auth_makes_three_keys_from_the_password(node: RunningNode, mara: s
     assert repositories.field("permissions") == [{"domain": "repositories", "resource": None}]
 
 
-def test_a_wrong_password_is_told_as_such(node: RunningNode, mara: str) -> None:
+def test_a_wrong_password_returns_401(node: RunningNode, mara: str) -> None:
     reply = Rebar3Hex(node, basic("mara", "not the password")).create_key("x", ("api", None))
     assert reply.status == 401
     assert reply.field("message") == "invalid username and password combination"
@@ -69,7 +69,7 @@ def test_keys_are_listed_fetched_and_revoked(node: RunningNode, mara: str) -> No
     assert (refused.status, refused.field("message")) == (401, "API key revoked")
 
 
-def test_whoami_tells_the_user_and_the_organizations(
+def test_whoami_returns_the_user_and_the_organizations(
     node: RunningNode, plugin: Rebar3Hex, acme: str
 ) -> None:
     me = plugin.call("GET", "/users/me")
@@ -84,9 +84,7 @@ def test_whoami_tells_the_user_and_the_organizations(
 # publishing
 
 
-def test_a_release_is_published_after_the_node_asked_for_it(
-    node: RunningNode, plugin: Rebar3Hex
-) -> None:
+def test_a_release_is_uploaded_after_100_continue(node: RunningNode, plugin: Rebar3Hex) -> None:
     package = _package("acorn")
     upload = plugin.publish("acorn", package)
     assert upload.continued
@@ -117,7 +115,9 @@ def test_an_existing_release_is_replaced_only_when_asked(
 
 
 @pytest.mark.parametrize("credential", [None, "0" * 32], ids=["no key", "unknown key"])
-def test_nobody_uploads_before_being_authorized(node: RunningNode, credential: str | None) -> None:
+def test_an_unauthenticated_publish_is_rejected_before_the_upload(
+    node: RunningNode, credential: str | None
+) -> None:
     upload = Rebar3Hex(node, credential).publish("cedar", _package("cedar"))
     assert not upload.continued
     assert upload.reply.status == 401
@@ -125,7 +125,7 @@ def test_nobody_uploads_before_being_authorized(node: RunningNode, credential: s
     assert node.request("GET", "/api/packages/cedar").status == 404
 
 
-def test_a_key_that_may_only_read_cannot_publish(node: RunningNode, mara: str) -> None:
+def test_a_read_only_key_cannot_publish(node: RunningNode, mara: str) -> None:
     reader = node.create_key("mara", "api:read", name="reader")
     upload = Rebar3Hex(node, reader).publish("cedar", _package("cedar"))
     assert not upload.continued
@@ -133,7 +133,7 @@ def test_a_key_that_may_only_read_cannot_publish(node: RunningNode, mara: str) -
     assert upload.reply.field("message") == "key not authorized for this action"
 
 
-def test_a_stranger_cannot_publish_to_an_owned_package(
+def test_a_non_owner_cannot_publish_to_an_existing_package(
     node: RunningNode, plugin: Rebar3Hex
 ) -> None:
     plugin.must_publish("ebony", _package("ebony"))
@@ -145,7 +145,7 @@ def test_a_stranger_cannot_publish_to_an_owned_package(
     assert upload.reply.field("message") == "account not authorized for this action"
 
 
-def test_an_upload_announced_too_long_is_refused_unread(plugin: Rebar3Hex) -> None:
+def test_an_oversized_content_length_is_rejected_before_the_upload(plugin: Rebar3Hex) -> None:
     size = {"content-length": str(SIXTEEN_MIB + 1)}
     upload = plugin.upload("/packages/fir/releases?replace=false", b"", size)
     assert not upload.continued
@@ -166,13 +166,13 @@ def test_statuses_that_the_plugin_prints_as_success_are_not_sent_to_it(
     assert upload.reply.field("status") == 411
 
 
-def test_the_name_in_the_address_has_to_be_the_one_in_the_metadata(plugin: Rebar3Hex) -> None:
+def test_the_name_in_the_url_must_match_the_metadata(plugin: Rebar3Hex) -> None:
     reply = plugin.publish("gingko", _package("hazel")).reply
     assert reply.status == 422
     assert reply.field("errors") == {"name": "metadata does not match package name"}
 
 
-def test_a_dependency_that_exists_nowhere_is_named(plugin: Rebar3Hex) -> None:
+def test_an_unknown_dependency_is_reported(plugin: Rebar3Hex) -> None:
     lonely = tarball(
         "lonely",
         "1.0.0",

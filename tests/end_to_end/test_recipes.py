@@ -204,7 +204,7 @@ def test_over_an_air_gap(lab: Lab, hub: Hub) -> None:
 
 
 @pytest.mark.long  # skipped with the Elixir version that CI installs
-def test_builds_of_somebody_who_is_not_trusted_are_refused_by_mix(lab: Lab, hub: Hub) -> None:
+def test_mix_rejects_builds_signed_with_an_untrusted_key(lab: Lab, hub: Hub) -> None:
     stranger = Machine(lab.folder / "stranger", lab.folder, {})
     if not stranger.verifies_build_lists():
         pytest.skip("this Elixir version does not verify the signature of build lists")

@@ -39,7 +39,9 @@ def taken_up(node: RunningNode) -> list[list[str]]:
     return [each["changed"] for each in events if each["event"] == "settings reloaded"]
 
 
-def test_a_changed_file_is_taken_up_without_a_restart(node: RunningNode, tmp_path: Path) -> None:
+def test_a_changed_settings_file_is_reloaded_without_a_restart(
+    node: RunningNode, tmp_path: Path
+) -> None:
     file = tmp_path / "hub.toml"
     assert not may_sign_up(node)
     file.write_text('registration = "open"\nstorage_type = "hybrid"\ns3_bucket = "b"\n')

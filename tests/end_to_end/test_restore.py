@@ -75,7 +75,7 @@ def check(node: RunningNode, key: str, fingerprint: str) -> None:
 
 
 @pytest.mark.release
-def test_a_running_cluster_comes_back_as_one_node_and_as_a_new_cluster(
+def test_a_live_cluster_backup_is_restored_as_one_node_and_as_a_new_cluster(
     tmp_path: Path, phrase: Path
 ) -> None:
     (tmp_path / "old").mkdir()
@@ -121,7 +121,7 @@ def test_a_running_cluster_comes_back_as_one_node_and_as_a_new_cluster(
 
 
 @pytest.mark.release
-def test_a_cluster_gets_another_secret_and_no_client_needs_another_key(tmp_path: Path) -> None:
+def test_root_secret_rotation_keeps_client_keys_valid(tmp_path: Path) -> None:
     """As the page says: rotate, stop all, start all with the new one."""
     (tmp_path / "cluster").mkdir()
     members = start(tmp_path / "cluster", 3)
@@ -169,7 +169,7 @@ def bucket() -> Iterator[Mapping[str, str]]:
 
 
 @pytest.mark.release
-def test_a_backup_goes_from_a_disk_to_a_bucket_and_back(
+def test_backups_are_restored_from_disk_to_s3_and_back(
     tmp_path: Path, phrase: Path, bucket: Mapping[str, str]
 ) -> None:
     backups = [tmp_path / "of-disk.tar.gz", tmp_path / "of-bucket.tar.gz"]
@@ -228,9 +228,7 @@ def test_a_running_node_creates_scheduled_backups_and_prunes_the_oldest(
 
 
 @pytest.mark.release
-def test_a_restore_that_is_killed_at_any_moment_is_refused_or_whole(
-    tmp_path: Path, phrase: Path
-) -> None:
+def test_a_killed_restore_is_either_rejected_or_complete(tmp_path: Path, phrase: Path) -> None:
     """Killed after a delay that grows by half each time, until a restore completes."""
     (tmp_path / "old").mkdir()
     node = RunningNode(tmp_path / "old", {"RATE_LIMITS": "false"})

@@ -153,7 +153,7 @@ def test_packages_and_docs_are_published_retired_and_reverted(
     assert reader.node.request("GET", path, key=reader.key).status == 404
 
 
-def test_a_release_is_retired_and_taken_back_as_the_mail_says(reader: Reader) -> None:
+def test_a_release_is_retired_and_reverted_with_the_commands_in_the_email(reader: Reader) -> None:
     project = write_project(reader.folder / "mail", "my_package", "1.2.0")
     machine = reader.machine("mail", project)
     values = {"package": "my_package", "version": "1.2.0", "publisher": "mara", "organization": ""}

@@ -40,7 +40,7 @@ def presented(context: ssl.SSLContext, tmp_path: Path) -> bytes:
     return found
 
 
-def test_a_new_pair_is_taken_up_and_a_bad_one_is_not(tmp_path: Path) -> None:
+def test_a_new_certificate_is_reloaded_and_an_invalid_one_is_not(tmp_path: Path) -> None:
     certificate, key = certificates.write(tmp_path, "hub.example.org")
     served = Certificates(certificate, key)
     first = presented(served.context, tmp_path)
@@ -60,7 +60,7 @@ def test_a_new_pair_is_taken_up_and_a_bad_one_is_not(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("spoil", ["missing", "rubbish", "other"])
-def test_files_that_cannot_serve_are_refused(tmp_path: Path, spoil: str) -> None:
+def test_invalid_certificate_files_are_rejected(tmp_path: Path, spoil: str) -> None:
     certificate, key = certificates.write(tmp_path, "hub.example.org")
     if spoil == "missing":
         key.unlink()
@@ -72,7 +72,7 @@ def test_files_that_cannot_serve_are_refused(tmp_path: Path, spoil: str) -> None
         Certificates(certificate, key)
 
 
-def test_a_node_speaks_tls_and_nothing_else(tmp_path: Path) -> None:
+def test_a_tls_node_rejects_plain_http(tmp_path: Path) -> None:
 
     certificate, key = certificates.write(tmp_path, "localhost")
     port, cluster_port = free_ports(2)

@@ -22,7 +22,7 @@ def exchange(node, token):
     return node.request("POST", TOKEN, body=body, headers={"content-type": "application/json"})
 
 
-def test_a_key_publishes_after_the_leader_died_and_no_token_is_taken_twice(tmp_path):
+def test_a_key_survives_leader_failover_and_tokens_cannot_be_replayed(tmp_path):
     nodes = members.start(tmp_path, 3, HEXHUB_URL=HUB)
     try:
         nodes.wait_until_healthy()

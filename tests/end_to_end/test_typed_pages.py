@@ -122,7 +122,7 @@ def _machine(folder: Path, hub: RunningNode, upstream: RunningNode) -> Machine:
 
 
 @pytest.mark.parametrize("block", BLOCKS)
-def test_a_block_is_taken_as_it_stands(lab: Lab, block: str) -> None:
+def test_a_documented_command_block_succeeds(lab: Lab, block: str) -> None:
     """With people and organizations of its own, since names of deleted ones are never given again."""
     number = list(BLOCKS).index(block)
     text = re.sub(r"\b(mara|olaf|acme|zenith)\b", rf"\g<1>{number}", BLOCKS[block])
@@ -149,5 +149,5 @@ def test_a_block_is_taken_as_it_stands(lab: Lab, block: str) -> None:
     lab.machine.run(f"exec < <(yes)\n{text}")
 
 
-def test_there_are_such_blocks() -> None:
+def test_command_blocks_are_found_in_the_docs() -> None:
     assert len(BLOCKS) > 12

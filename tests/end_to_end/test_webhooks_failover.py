@@ -15,7 +15,7 @@ def publish(node: members.MemberNode, key: str, version: str) -> None:
     node.must_publish(archive, key, "acme")
 
 
-async def test_events_outlive_the_leader(tmp_path: Path) -> None:
+async def test_events_are_delivered_after_leader_failover(tmp_path: Path) -> None:
     async with receiver() as inbox:
         nodes = await asyncio.to_thread(
             members.start,

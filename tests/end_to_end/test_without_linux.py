@@ -35,7 +35,7 @@ for module, patterns in {ONLY_LINUX!r}.items():
 """
 
 
-def test_a_node_is_well_without_what_only_linux_has(tmp_path: Path) -> None:
+def test_a_node_works_without_linux_only_apis(tmp_path: Path) -> None:
     (tmp_path / "sitecustomize.py").write_text(TAKE_AWAY)
     node = RunningNode(tmp_path, {"PYTHONPATH": str(tmp_path), "WORKERS": "1"})
     try:

@@ -60,7 +60,7 @@ def left_alone(members: Members, name: str) -> MemberNode:
     return node
 
 
-def test_packages_are_read_by_the_rights_last_known_and_nothing_is_changed(three: Members) -> None:
+def test_reads_use_stale_permissions_and_writes_are_rejected(three: Members) -> None:
     first = three.nodes[0]
     api = first.create_key("mara", "api", "repositories", name="all")
     late = first.create_key("mara", "api", name="late")
@@ -99,7 +99,7 @@ def test_packages_are_read_by_the_rights_last_known_and_nothing_is_changed(three
     assert node.request("GET", "/api/users/me", key=late).status == 200
 
 
-def test_a_revocation_names_who_may_still_honour_the_old_right(three: Members) -> None:
+def test_a_revocation_lists_members_with_stale_permissions(three: Members) -> None:
     lost, node = three.nodes[1], three.nodes[0]
     key = node.create_key("mara", "api", name="stays")
     node.create_key("mara", "api", name="goes")
@@ -114,7 +114,7 @@ def test_a_revocation_names_who_may_still_honour_the_old_right(three: Members) -
     three.wait_until_healthy()
 
 
-def test_who_believes_nothing_refuses_at_once(three: Members) -> None:
+def test_private_reads_are_rejected_when_stale_permissions_are_disabled(three: Members) -> None:
     key = three.nodes[0].create_key("mara", "api", name="reader")
     node = left_alone(three, "hub3")
     assert quickly(node, "GET", FETCHED, key=key).status == 503

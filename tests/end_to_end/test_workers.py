@@ -84,7 +84,7 @@ def ask(connection: http.client.HTTPConnection) -> str:
     return response.headers["x-request-id"]
 
 
-def test_all_processes_answer_log_and_are_reloaded(node: RunningNode) -> None:
+def test_all_processes_serve_log_and_reload(node: RunningNode) -> None:
     held = hold(node, 40)
     ids = {ask(each) for each in held for _ in range(5)}
     text = node.request("GET", "/metrics").body.decode()
@@ -104,7 +104,7 @@ def test_all_processes_answer_log_and_are_reloaded(node: RunningNode) -> None:
     assert not [line for line in lines if line["level"] in ("warning", "error")]
 
 
-def test_a_signal_ends_all_processes(node: RunningNode) -> None:
+def test_a_signal_stops_all_processes(node: RunningNode) -> None:
     held = hold(node, 10)
     readers = children(node)
     assert node.stop() == 0

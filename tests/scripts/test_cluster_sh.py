@@ -30,7 +30,7 @@ def checkout(tmp_path: Path) -> Iterator[Checkout]:
         copy.run("cluster.sh", "stop", "--all")
 
 
-def test_without_a_python_of_3_11_the_start_says_so(checkout: Checkout) -> None:
+def test_start_reports_a_missing_python_3_11(checkout: Checkout) -> None:
     checkout.put_on_path("python3.11", OLD)
     checkout.put_on_path("python3", OLD)
     code, output, errors = checkout.run("cluster.sh", "start")
@@ -39,13 +39,13 @@ def test_without_a_python_of_3_11_the_start_says_so(checkout: Checkout) -> None:
     assert len(errors.splitlines()) == 1
 
 
-def test_a_name_on_path_that_runs_nothing_is_passed_over(checkout: Checkout) -> None:
+def test_a_broken_python_on_path_is_skipped(checkout: Checkout) -> None:
     checkout.put_on_path("python3.11", OLD)
     checkout.put_on_path("python3")
     assert checkout.run("cluster.sh", "start", "--detach")[0] == 0
 
 
-def test_without_a_venv_module_the_start_says_so(checkout: Checkout) -> None:
+def test_start_reports_a_missing_venv_module(checkout: Checkout) -> None:
     code, _, errors = checkout.run("cluster.sh", "start", NO_VENV="1")
     assert code == 1
     assert errors.startswith(f"error: {checkout.bin}/python3.11 has no venv module: install it")
@@ -65,7 +65,7 @@ def test_without_a_venv_module_the_start_says_so(checkout: Checkout) -> None:
         ),
     ],
 )
-def test_a_failed_installation_is_one_clear_line_and_tried_again(
+def test_a_failed_installation_prints_one_error_line_and_is_retried(
     checkout: Checkout, said: str, words: str
 ) -> None:
     for _ in range(2):
@@ -81,7 +81,7 @@ def test_only_the_first_start_installs(checkout: Checkout) -> None:
     assert checkout.pip_calls() == ["-m pip install -c constraints.txt -e ."]
 
 
-def test_what_s3_needs_is_installed_where_the_settings_name_a_bucket(checkout: Checkout) -> None:
+def test_the_s3_extra_is_installed_when_a_bucket_is_configured(checkout: Checkout) -> None:
     checkout.run("cluster.sh", "start", FAKE_FAILS="1")
     bucket = {"STORAGE_TYPE": "s3", "S3_BUCKET": "hub"}
     for settings in (bucket, bucket, {}):
@@ -92,7 +92,7 @@ def test_what_s3_needs_is_installed_where_the_settings_name_a_bucket(checkout: C
     ]
 
 
-def test_uv_installs_where_it_is_there_and_pip_where_that_fails(checkout: Checkout) -> None:
+def test_uv_is_preferred_and_pip_is_the_fallback(checkout: Checkout) -> None:
     checkout.put_on_path("uv", UV)
     checkout.run("cluster.sh", "start", FAKE_FAILS="1", PIP_INDEX_URL="http://index")
     assert (checkout.root / "uv-calls").read_text() == (
@@ -121,14 +121,14 @@ def test_a_moved_checkout_installs_again(checkout: Checkout) -> None:
     assert len(checkout.pip_calls()) == 2
 
 
-def test_two_first_starts_at_once_install_once(checkout: Checkout) -> None:
+def test_concurrent_first_starts_install_once(checkout: Checkout) -> None:
     starts = [checkout.start("cluster.sh", "start", FAKE_FAILS="1") for _ in range(2)]
     errors = [start.communicate(timeout=60)[1] for start in starts]
     assert len(checkout.pip_calls()) == 1
     assert all("the data do not fit the secret" in text for text in errors)
 
 
-def test_nothing_runs_from_a_fresh_checkout(checkout: Checkout) -> None:
+def test_a_fresh_checkout_reports_no_running_nodes(checkout: Checkout) -> None:
     assert checkout.run("cluster.sh", "status") == (3, "no node runs from this checkout\n", "")
     assert checkout.run("cluster.sh", "status", "--json") == (3, "[]\n", "")
     assert checkout.run("cluster.sh", "stop") == (0, "hex_hub1 is not running\n", "")
@@ -137,7 +137,7 @@ def test_nothing_runs_from_a_fresh_checkout(checkout: Checkout) -> None:
     assert checkout.pip_calls() == []
 
 
-def test_a_detached_node_starts_shows_and_stops(checkout: Checkout) -> None:
+def test_a_detached_node_starts_appears_in_status_and_stops(checkout: Checkout) -> None:
     code, output, _ = checkout.run("cluster.sh", "start", "--detach")
     data = checkout.root / "data" / "hex_hub1"
     assert code == 0
@@ -166,7 +166,7 @@ def test_a_detached_node_starts_shows_and_stops(checkout: Checkout) -> None:
     assert checkout.run("cluster.sh", "status")[0] == 3
 
 
-def test_names_and_data_directories_of_the_environment_hold(checkout: Checkout) -> None:
+def test_node_names_and_data_directories_come_from_the_environment(checkout: Checkout) -> None:
     checkout.run("cluster.sh", "start", "--detach", NODE_NAME="a", DATA_DIR="my/a")
     assert (checkout.root / "my" / "a" / "hexhub.log").exists()
     checkout.run("cluster.sh", "start", "--detach", HEXHUB_NODE_NAME="b", PORT=str(free_port()))
@@ -180,7 +180,7 @@ def test_names_and_data_directories_of_the_environment_hold(checkout: Checkout) 
     assert checkout.run("cluster.sh", "stop", "--all")[1] == "a stopped\nb stopped\n"
 
 
-def test_of_nodes_with_one_name_the_data_directory_tells_which_to_stop(checkout: Checkout) -> None:
+def test_stop_distinguishes_nodes_with_the_same_name_by_data_directory(checkout: Checkout) -> None:
     checkout.run("cluster.sh", "start", "--detach", DATA_DIR="one")
     assert checkout.run("cluster.sh", "start", "--detach", PORT=str(free_port()))[0] == 0
     code, _, errors = checkout.run("cluster.sh", "stop", DATA_DIR="two")
@@ -201,7 +201,7 @@ def test_a_node_that_is_not_ready_is_not_healthy(checkout: Checkout) -> None:
     assert "not ready" in output
 
 
-def test_a_node_that_ends_at_once_shows_why(checkout: Checkout) -> None:
+def test_a_node_that_exits_on_startup_reports_the_reason(checkout: Checkout) -> None:
     code, output, errors = checkout.run("cluster.sh", "start", "--detach", FAKE_FAILS="1")
     assert (code, output) == (1, "")
     assert errors.splitlines()[-2] == "the data do not fit the secret"
@@ -215,7 +215,7 @@ def test_a_killed_node_does_not_count_and_can_be_started_again(checkout: Checkou
     assert checkout.run("cluster.sh", "start", "--detach")[0] == 0
 
 
-def test_a_bad_setting_is_one_line(checkout: Checkout) -> None:
+def test_an_invalid_setting_prints_one_error_line(checkout: Checkout) -> None:
     code, _, errors = checkout.run("cluster.sh", "stop", HEXHUB_NODE_NMAE="x")
     assert code == 1
     assert errors == ("error: HEXHUB_NODE_NMAE is not a setting (did you mean HEXHUB_NODE_NAME?)\n")
@@ -254,7 +254,7 @@ def bare(checkout: Checkout) -> Checkout:
     return checkout
 
 
-def test_join_without_a_name_asks_every_node_that_is_not_yet_a_member(bare: Checkout) -> None:
+def test_join_without_a_name_targets_every_node_that_is_not_yet_a_member(bare: Checkout) -> None:
     _start(bare, "a", FAKE_MEMBERS="a d")
     _start(bare, "b", FAKE_MEMBERS="b")
     _start(bare, "c", FAKE_MEMBERS="c")
@@ -268,7 +268,7 @@ def test_join_without_a_name_asks_every_node_that_is_not_yet_a_member(bare: Chec
 
 
 @pytest.mark.parametrize("by", ["NODE_NAME", "PORT"])
-def test_join_with_a_name_or_a_port_asks_that_node(bare: Checkout, by: str) -> None:
+def test_join_with_a_name_or_a_port_targets_that_node(bare: Checkout, by: str) -> None:
     _start(bare, "b")
     _start(bare, "c")
     (_, port), _ = (
@@ -281,7 +281,9 @@ def test_join_with_a_name_or_a_port_asks_that_node(bare: Checkout, by: str) -> N
     assert _asked(bare, "c") == []
 
 
-def test_a_refused_join_says_why_and_force_names_what_is_discarded(bare: Checkout) -> None:
+def test_a_rejected_join_reports_the_reason_and_force_names_the_discarded_node(
+    bare: Checkout,
+) -> None:
     _start(bare, "b", FAKE_REFUSES="1")
     assert bare.run("cluster.sh", "join", "a@h") == (1, "", "error: b: it is not blank\n")
     bare.run("cluster.sh", "join", "a@h", "--force", "--discard", "b")
@@ -296,7 +298,7 @@ def test_replica_can_precede_or_follow_force(bare: Checkout) -> None:
     assert _asked(bare, "b") == [("/cluster/join", body)] * 2
 
 
-def test_leave_asks_the_one_that_is_meant(bare: Checkout) -> None:
+def test_leave_targets_the_selected_node(bare: Checkout) -> None:
     assert bare.run("cluster.sh", "leave")[0] == 1
     _start(bare, "b")
     assert bare.run("cluster.sh", "leave") == (0, "b left its cluster\n", "")
@@ -309,7 +311,7 @@ def test_leave_asks_the_one_that_is_meant(bare: Checkout) -> None:
     assert _asked(bare, "b")[1] == ("/cluster/leave", {"options": ["--skip-copy"]})
 
 
-def test_status_shows_each_nodes_part_in_its_cluster(bare: Checkout) -> None:
+def test_status_shows_the_cluster_role_of_each_node(bare: Checkout) -> None:
     _start(bare, "b", FAKE_MEMBERS="a b c")
     assert "follower of 3 members" in bare.run("cluster.sh", "status")[1]
     (shown,) = json.loads(bare.run("cluster.sh", "status", "--json")[1])

@@ -44,7 +44,7 @@ def seen(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 
 
 @pytest.mark.usefixtures("seen")
-def test_a_killed_member_is_stopped_and_not_gone(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_killed_member_is_listed_as_stopped(capsys: pytest.CaptureFixture[str]) -> None:
     assert nodes.status(as_json=False) == 1
     rows = [line.split()[:2] for line in capsys.readouterr().out.splitlines()]
     assert rows == [["a", "healthy"], ["b", "stopped"]]
@@ -56,7 +56,7 @@ def test_a_killed_member_is_stopped_and_not_gone(capsys: pytest.CaptureFixture[s
     ]
 
 
-def test_it_says_what_a_node_waits_for_and_who_refuses_it(
+def test_status_reports_missing_peers_and_rejected_connections(
     seen: dict[str, Any], capsys: pytest.CaptureFixture[str]
 ) -> None:
     seen["members"] = [_member("a", reachable=True)]

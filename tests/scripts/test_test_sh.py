@@ -23,24 +23,24 @@ def checkout(tmp_path: Path) -> Checkout:
     return copy
 
 
-def test_arguments_go_to_pytest_and_its_exit_code_comes_back(checkout: Checkout) -> None:
+def test_arguments_are_passed_to_pytest_and_its_exit_code_is_returned(checkout: Checkout) -> None:
     code, output, _ = checkout.run("test.sh", "-k", "a or b", "tests/x", PYTEST_EXIT="5")
     assert (code, output) == (5, f"{RAN} -k a or b tests/x\n")
 
 
-def test_the_long_run_takes_every_marker(checkout: Checkout) -> None:
+def test_the_long_run_selects_every_marker(checkout: Checkout) -> None:
     _, output, _ = checkout.run("test.sh", "--long", "-x")
     assert output == f"{RAN} -m long or not long -x\n"
 
 
-def test_the_tools_of_the_tests_are_installed_once_and_serve_a_node_too(checkout: Checkout) -> None:
+def test_dev_dependencies_are_installed_once_and_reused_by_nodes(checkout: Checkout) -> None:
     for _ in range(2):
         assert checkout.run("test.sh")[0] == 0
     checkout.run("cluster.sh", "start", FAKE_FAILS="1")
     assert checkout.pip_calls() == [FETCH_UV, "-m pip install -c constraints.txt -e .[dev]"]
 
 
-def test_a_node_s_libraries_are_not_enough_for_the_tests(checkout: Checkout) -> None:
+def test_dev_dependencies_are_added_to_a_runtime_installation(checkout: Checkout) -> None:
     checkout.run("cluster.sh", "start", FAKE_FAILS="1")
     checkout.run("test.sh")
     assert checkout.pip_calls() == [

@@ -77,7 +77,7 @@ async def changes(members: Fleet, chance: random.Random) -> str:
 
 
 @pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.long)])
-async def test_members_come_and_go_under_load(tmp_path: Path, seed: int) -> None:
+async def test_members_join_and_leave_under_load(tmp_path: Path, seed: int) -> None:
     chance = random.Random(seed)
     done: dict[str, int] = {}
     async with fleet(tmp_path, 3, snapshot_entries=300) as members:
@@ -110,7 +110,7 @@ def tear_snapshot(data: Path) -> None:
 
 
 @pytest.mark.parametrize("tear", [tear_journal, tear_snapshot])
-async def test_a_member_with_a_torn_disk_is_rebuilt_or_replaced(
+async def test_a_member_with_a_corrupt_disk_is_rebuilt_or_replaced(
     tmp_path: Path, tear: Callable[[Path], None]
 ) -> None:
     async with fleet(tmp_path, 3, snapshot_entries=100) as members:
@@ -161,7 +161,7 @@ def ballast(path: Path, left: int) -> None:
             file.write(b"\0" * min(free, 1 << 20))
 
 
-async def test_a_full_disk_stops_one_member_and_nobody_else(tmp_path: Path) -> None:
+async def test_a_full_disk_affects_only_one_member(tmp_path: Path) -> None:
     """A file system of 64 MB; where none may be mounted, a limit to what a file may grow to."""
     with small_disk(tmp_path / "n0") as mounted:
         async with fleet(tmp_path, 3, disk_reserve=16 << 20 if mounted else 0) as members:
@@ -203,7 +203,7 @@ async def filled(members: Fleet, name: str) -> None:
     assert await members.ended(name) == EXIT_FATAL
 
 
-async def test_what_is_revoked_is_revoked_whatever_the_clocks_say(tmp_path: Path) -> None:
+async def test_revocations_hold_under_clock_skew(tmp_path: Path) -> None:
     """Two members run 8 % apart in rate, within the margin; their times of day jump by a day."""
     members = Fleet(tmp_path, 3)
     for name, rate in (("n0", "1.04"), ("n1", "0.96")):

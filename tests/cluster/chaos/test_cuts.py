@@ -121,7 +121,7 @@ async def flap(fleet: Fleet, net: Net, clients: Clients, times: int) -> None:
 
 
 @every_kind
-async def test_one_cut_of_each_kind_after_the_other(tmp_path: Path, kind: Kind) -> None:
+async def test_each_kind_of_partition_in_sequence(tmp_path: Path, kind: Kind) -> None:
     async with cluster(tmp_path, kind) as (fleet, net, clients):
         for change, back in ((kind.cut, kind.mend), (kind.deafen, kind.hear)):
             for leads in (True, False):
@@ -135,7 +135,7 @@ async def test_one_cut_of_each_kind_after_the_other(tmp_path: Path, kind: Kind) 
 @pytest.mark.parametrize("leads", [True, False], ids=["leader", "follower"])
 @pytest.mark.parametrize("way", ["off", "deaf"])
 @every_kind
-async def test_one_member_is_cut_until_it_has_answered(
+async def test_a_partitioned_member_serves_only_local_reads(
     tmp_path: Path, kind: Kind, way: str, leads: bool
 ) -> None:
     """Everyone who asks it is told within the time that is promised."""
@@ -146,6 +146,6 @@ async def test_one_member_is_cut_until_it_has_answered(
 
 @pytest.mark.release
 @every_kind
-async def test_a_link_that_flaps(tmp_path: Path, kind: Kind) -> None:
+async def test_a_flapping_link_loses_no_writes(tmp_path: Path, kind: Kind) -> None:
     async with cluster(tmp_path, kind) as (fleet, net, clients):
         await flap(fleet, net, clients, 10)

@@ -51,7 +51,7 @@ async def kills(root: Path, count: int, members_count: int, seed: int) -> None:
 
 
 @pytest.mark.parametrize("count", [KILLS, pytest.param(RELEASE_KILLS, marks=pytest.mark.release)])
-async def test_kills_lose_nothing_and_double_nothing(tmp_path: Path, count: int) -> None:
+async def test_kills_neither_lose_nor_duplicate_writes(tmp_path: Path, count: int) -> None:
     await kills(tmp_path, count, 3, 1)
 
 
@@ -111,7 +111,7 @@ async def test_a_frozen_replica_blocks_no_write_snapshot_or_revocation(tmp_path:
         await members.alike()
 
 
-async def test_a_leader_that_is_stopped_and_goes_on_lies_to_nobody(tmp_path: Path) -> None:
+async def test_a_paused_and_resumed_leader_preserves_linearizability(tmp_path: Path) -> None:
     async with fleet(tmp_path) as members:
         clients = Clients(members, 4, 5)
         stopped = await members.leader()

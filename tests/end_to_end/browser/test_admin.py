@@ -9,9 +9,7 @@ from playwright.sync_api import Page, expect
 from tests.end_to_end.browser.conftest import Window, sign_in
 
 
-def test_a_setting_that_is_changed_holds_for_everybody_at_once(
-    mara_page: Page, window: Window
-) -> None:
+def test_changed_settings_apply_to_all_users_immediately(mara_page: Page, window: Window) -> None:
     mara_page.goto("/admin/upstream")
     mara_page.check("input[name=paused]")
     mara_page.fill("input[name=wait]", "70000")
@@ -34,7 +32,7 @@ def test_a_setting_that_is_changed_holds_for_everybody_at_once(
         expect(mara_page.locator(f"td code:text-is('{action}') >> nth=0")).to_be_visible()
 
 
-def test_the_numbers_of_the_overview_move(mara_page: Page) -> None:
+def test_overview_statistics_update_live(mara_page: Page) -> None:
     mara_page.goto("/admin")
     moving = ("requests", "rate", "stored", "disk", "hex_hub1:lag", "upstream", "hex_hub1:state")
     mara_page.evaluate(
@@ -45,7 +43,7 @@ def test_the_numbers_of_the_overview_move(mara_page: Page) -> None:
     expect(mara_page.locator("[data-number='hex_hub1:state']")).to_have_class("badge good")
 
 
-def test_work_in_the_background_shows_its_end_by_itself(mara_page: Page) -> None:
+def test_background_job_result_appears_automatically(mara_page: Page) -> None:
     mara_page.goto("/admin/backups")
     mara_page.click("button:text-is('Create backup')")
     expect(mara_page.locator("[role=status]")).to_contain_text("Verify it")
@@ -55,7 +53,7 @@ def test_work_in_the_background_shows_its_end_by_itself(mara_page: Page) -> None
     expect(mara_page.locator("[role=status]")).to_contain_text("Backup verified:")
 
 
-def test_work_in_the_background_needs_no_script(window: Window) -> None:
+def test_background_jobs_work_without_javascript(window: Window) -> None:
     page = window(java_script_enabled=False)
     sign_in(page, "mara")
     page.goto("/admin/storage")

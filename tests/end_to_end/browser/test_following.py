@@ -8,7 +8,7 @@ from tests.end_to_end.browser.content import Filled
 from tests.support.packages import tarball
 
 
-def test_a_readme_that_takes_long_to_draw_follows(page: Page, hub: Filled) -> None:
+def test_a_slow_readme_is_rendered_without_a_reload(page: Page, hub: Filled) -> None:
     slow = b"*drawn*\n\n" + b"![" * 9_000
     hub.node.must_publish(tarball("sundial", "0.1.0", {"README.md": slow}), hub.mara)
     page.goto("/packages/sundial")

@@ -95,7 +95,7 @@ def page(node: RunningNode, chromium: Browser, secrets: dict[str, str]) -> Itera
     context.close()
 
 
-def test_a_device_is_let_in_by_two_buttons(node: RunningNode, page: Page) -> None:
+def test_a_device_is_authorized_with_two_clicks(node: RunningNode, page: Page) -> None:
     asked = _post(node, "device_authorization", client_id=MIX, scope="api repositories")
     page.goto(asked["verification_uri_complete"])
     page.click("main form button")
@@ -104,7 +104,7 @@ def test_a_device_is_let_in_by_two_buttons(node: RunningNode, page: Page) -> Non
     assert page.locator("h1").inner_text() == "Device authorized"
 
 
-def test_an_application_elsewhere_gets_its_code(
+def test_an_external_oauth_client_receives_its_authorization_code(
     node: RunningNode, page: Page, application: str
 ) -> None:
     """The policy of the page must allow the form to lead there, and nowhere else."""
@@ -139,7 +139,7 @@ def test_an_application_elsewhere_gets_its_code(
     assert answer.json()["username"] == "mara"
 
 
-def test_a_key_is_made_and_shown_once(node: RunningNode, page: Page) -> None:
+def test_a_new_api_key_is_shown_only_once(node: RunningNode, page: Page) -> None:
     page.goto("/dashboard/keys")
     page.fill("input[name=name]", "laptop")
     expect(page.locator("input[name=api][value=write]")).to_be_hidden()
@@ -152,7 +152,7 @@ def test_a_key_is_made_and_shown_once(node: RunningNode, page: Page) -> None:
     assert secret not in page.content()
 
 
-def test_documentation_on_a_host_of_its_own_keeps_what_it_stores(
+def test_documentation_on_a_separate_host_is_sandboxed_and_keeps_preferences(
     node: RunningNode, page: Page
 ) -> None:
     """It is sandboxed there too, because all packages share that host."""
@@ -176,7 +176,9 @@ def test_signing_out_by_the_menu_ends_the_session(page: Page) -> None:
     assert "/login" in page.url
 
 
-def test_signing_in_takes_the_password_and_a_code(page: Page, secrets: dict[str, str]) -> None:
+def test_sign_in_requires_the_password_and_a_two_factor_code(
+    page: Page, secrets: dict[str, str]
+) -> None:
     page.context.clear_cookies()
     page.goto("/login?return=/dashboard/keys")
     page.fill("main input[name=username]", "mara")
@@ -195,7 +197,9 @@ def test_signing_in_takes_the_password_and_a_code(page: Page, secrets: dict[str,
     page.wait_for_url("**/dashboard/keys")
 
 
-def test_who_gets_a_link_chooses_a_password_and_is_in(node: RunningNode, chromium: Browser) -> None:
+def test_a_password_link_lets_the_user_set_a_password_and_sign_in(
+    node: RunningNode, chromium: Browser
+) -> None:
     made = node.command("user", "create", "nadia", "--email", "nadia@example.org")
     (link,) = re.findall(r"http\S+/password/new\S+", made)
     context = chromium.new_context(base_url=node.url)

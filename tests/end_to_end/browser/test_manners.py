@@ -157,7 +157,7 @@ who = pytest.mark.parametrize(
 
 
 @who
-def test_every_page_fits_a_telephone_and_can_be_read_in_the_dark(
+def test_pages_have_no_horizontal_overflow_on_mobile_and_are_legible_in_dark_mode(
     window: Window, who: str | None, paths: tuple[str, ...]
 ) -> None:
     page = window(viewport={"width": 360, "height": 800}, color_scheme="dark")
@@ -172,7 +172,7 @@ def test_every_page_fits_a_telephone_and_can_be_read_in_the_dark(
     [pytest.param(False, id="parts"), pytest.param(True, id="whole", marks=pytest.mark.long)],
 )
 @who
-def test_no_page_has_a_barrier(
+def test_pages_have_no_accessibility_violations(
     window: Window, who: str | None, paths: tuple[str, ...], whole: bool
 ) -> None:
     """Every part of a page in each run, every page in a long one."""

@@ -3,7 +3,7 @@
 import csv
 
 
-def test_every_package_tab_is_on_screen_on_a_phone(mara_page):
+def test_every_package_tab_is_visible_on_mobile(mara_page):
     mara_page.set_viewport_size({"width": 375, "height": 800})
     mara_page.goto("/packages/lantern")
     boxes = [tab.bounding_box() for tab in mara_page.locator(".tabs a").all()]

@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 pytestmark = pytest.mark.release
 
 
-def test_controls_work_without_scripts_on_a_phone(window):
+def test_controls_work_without_javascript_on_mobile(window):
     page = window(java_script_enabled=False, viewport={"width": 360, "height": 740})
     page.goto("/packages")
     page.press(".search-filters summary", "Enter")

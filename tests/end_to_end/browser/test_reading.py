@@ -49,7 +49,7 @@ def test_a_publish_is_shown_live(page: Page, hub: Filled) -> None:
     expect(firefly).to_contain_text("by mara")
 
 
-def test_a_package_page_leads_everywhere(page: Page) -> None:
+def test_package_page_links_work(page: Page) -> None:
     page.goto("/packages/lantern")
     expect(page.locator("article.prose strong")).to_have_text("Elixir")
     page.click(".tools summary")
@@ -69,7 +69,7 @@ def test_a_package_page_leads_everywhere(page: Page) -> None:
     expect(page.locator(".code .kd").first).to_have_text("defmodule")
 
 
-def test_a_line_is_copied(window: Window) -> None:
+def test_the_dependency_snippet_is_copied_to_the_clipboard(window: Window) -> None:
     page = window(permissions=["clipboard-read", "clipboard-write"])
     page.goto("/packages/lantern")
     button = page.locator(".install > .copy button")
@@ -78,7 +78,7 @@ def test_a_line_is_copied(window: Window) -> None:
     assert page.evaluate("navigator.clipboard.readText()") == '{:lantern, "~> 1.1"}'
 
 
-def test_a_hostile_readme_does_nothing(page: Page) -> None:
+def test_a_malicious_readme_cannot_inject_scripts_or_styles(page: Page) -> None:
     page.goto("/packages/evil")
     expect(page.locator("article.prose")).to_contain_text("click me")
     page.click("article >> text=click me")
@@ -89,7 +89,7 @@ def test_a_hostile_readme_does_nothing(page: Page) -> None:
     )
 
 
-def test_documentation_works_as_its_tool_made_it(page: Page) -> None:
+def test_documentation_scripts_and_storage_work_in_the_sandbox(page: Page) -> None:
     page.goto("/docs/lantern/")
     expect(page.locator("#out")).to_contain_text("imported")
     first = {
@@ -137,7 +137,7 @@ def test_private_documentation_works_with_all_its_assets(mara_page: Page, window
     expect(stranger.locator("h1")).to_have_text("No such documentation")
 
 
-def test_hostile_documentation_reaches_neither_session_nor_pages(mara_page: Page) -> None:
+def test_malicious_documentation_cannot_access_the_session_or_hub_pages(mara_page: Page) -> None:
     mara_page.goto("/docs/evil/")
     expect(mara_page.locator("#out")).not_to_be_empty()
     assert decoded(mara_page.inner_text("#out")) == {
@@ -168,7 +168,7 @@ def test_the_theme_follows_the_system_until_one_is_chosen(window: Window, theme:
     assert (page.evaluate(background) == "rgb(19, 17, 24)") != dark
 
 
-def test_everything_works_without_script(window: Window) -> None:
+def test_pages_work_without_javascript(window: Window) -> None:
     page = window(java_script_enabled=False)
     page.goto("/")
     page.fill("#search", "lantern")

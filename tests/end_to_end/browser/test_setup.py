@@ -44,7 +44,7 @@ def _run(script: str, folder: Path, **variables: str) -> None:
     assert done.code == 0, done.text
 
 
-def test_rebar3_fetches_with_the_lines_of_its_tab(page: Page, hub: Filled, tmp_path: Path) -> None:
+def test_rebar3_fetches_with_its_setup_snippet(page: Page, hub: Filled, tmp_path: Path) -> None:
     require_rebar3()
     hub.node.must_publish(tarball("kiln", "1.0.0", rebar3_project("kiln", "1.0.0")), hub.mara)
     page.goto("/setup")
@@ -60,7 +60,7 @@ def test_rebar3_fetches_with_the_lines_of_its_tab(page: Page, hub: Filled, tmp_p
     assert (project / "_build/default/lib/kiln/ebin/kiln.beam").exists()
 
 
-def test_rebar3_fetches_what_is_private_with_a_key_made_on_the_spot(
+def test_rebar3_fetches_private_packages_with_a_key_generated_on_the_page(
     mara_page: Page, hub: Filled, tmp_path: Path
 ) -> None:
     require_rebar3()
@@ -96,7 +96,7 @@ end
 
 
 @pytest.mark.release
-def test_mix_publishes_and_fetches_with_the_lines_of_its_tab(
+def test_mix_publishes_and_fetches_with_its_setup_snippet(
     page: Page, hub: Filled, tmp_path: Path
 ) -> None:
     Mix(tmp_path / "look")  # skips where mix does not work

@@ -62,7 +62,7 @@ def _sign_in_there(page: Page, name: str) -> None:
     page.click("button[type=submit]:has-text('Continue')")
 
 
-def test_a_group_gives_an_organization_and_takes_it_away(
+def test_an_sso_group_grants_and_revokes_organization_membership(
     three: Members, acme: RealProvider, page: Page
 ) -> None:
     first = three.nodes[0]
@@ -91,7 +91,7 @@ def test_a_group_gives_an_organization_and_takes_it_away(
     expect(page.locator("main a[href='/orgs/acme']")).to_have_count(0)
 
 
-def test_who_is_suspended_at_one_node_is_refused_by_all(three: Members, page: Page) -> None:
+def test_a_user_suspended_on_one_node_is_rejected_by_all_nodes(three: Members, page: Page) -> None:
     first, second, third = three
     page.goto(f"{first.url}/login")
     _sign_in_there(page, "nils")
@@ -113,7 +113,7 @@ def test_who_is_suspended_at_one_node_is_refused_by_all(three: Members, page: Pa
     assert first.request("GET", "/api/users/me", key=key).status == 200
 
 
-def test_a_client_is_let_in_by_who_signs_in_there(three: Members, page: Page) -> None:
+def test_an_sso_user_authorizes_an_oauth_client(three: Members, page: Page) -> None:
     """The requests of `mix hex.user auth` and `gleam hex authenticate`."""
     first = three.nodes[0]
     asked = _post(first, "device_authorization", client_id=MIX, scope="api:read repositories")

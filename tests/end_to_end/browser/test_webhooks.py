@@ -62,7 +62,7 @@ def page(node: RunningNode, chromium: Browser, mara: str) -> Iterator[Page]:
     context.close()
 
 
-def test_a_chat_room_is_connected_from_the_page(
+def test_a_chat_webhook_is_created_from_the_page(
     node: RunningNode, page: Page, mara: str, room: tuple[str, list[Any]]
 ) -> None:
     address, said = room
@@ -120,7 +120,7 @@ def test_a_readme_shows_the_badge_of_a_private_package(page: Page, chromium: Bro
         outside.close()
 
 
-def test_somebody_joins_by_a_link_and_leaves(
+def test_a_user_joins_by_invitation_link_and_leaves(
     page: Page, chromium: Browser, node: RunningNode
 ) -> None:
     page.goto("/orgs/acme?show=members")
@@ -145,7 +145,7 @@ def test_somebody_joins_by_a_link_and_leaves(
         context.close()
 
 
-def test_mails_are_chosen_on_one_page(page: Page) -> None:
+def test_email_notifications_are_configured_on_one_page(page: Page) -> None:
     page.goto("/dashboard")
     page.click("nav[aria-label=Account] >> text=Notifications")
     page.uncheck("input[name='mail:advisory']")
