@@ -1,4 +1,4 @@
-"""What pages and mails give people to paste; tests/end_to_end/test_shown_lines.py pastes it."""
+"""What pages and mails give people to paste; tests/end_to_end/test_setup_snippets.py pastes it."""
 
 from __future__ import annotations
 

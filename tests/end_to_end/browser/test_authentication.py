@@ -1,4 +1,4 @@
-"""Second factors and letting programs in, in a real browser with its content security policy."""
+"""Sign-in, two-factor authentication, OAuth and API keys in a browser that enforces the CSP."""
 
 from __future__ import annotations
 

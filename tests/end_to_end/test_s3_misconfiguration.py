@@ -1,4 +1,4 @@
-"""A node's log, `/health` and `doctor` report a mistake in the S3 settings."""
+"""A node's log, `/health` and `doctor` report invalid S3 settings."""
 
 import json
 

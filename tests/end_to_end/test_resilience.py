@@ -1,4 +1,4 @@
-"""Bad days of a real node: told to stop under load, slow clients, no descriptors left, no room."""
+"""A real node under stress: shutdown under load, slow clients, and no descriptors or disk space."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An object with a flipped bit: seen when it is read, replaced from a peer or the bucket, counted."""
+"""A corrupt object is detected on read, repaired from a peer or the bucket, and counted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Finding, reading and trusting what others published, as a person at a browser does."""
+"""Search, package pages, documentation and themes in a browser, including malicious content."""
 
 from __future__ import annotations
 

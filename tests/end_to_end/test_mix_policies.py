@@ -1,4 +1,4 @@
-"""mix meets what a hub decides for everybody: advisories, policies, notices."""
+"""mix applies the hub's advisories and policies, and prints its notices."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What takes long to draw comes after the page, without a reload."""
+"""Content that is slow to render appears after the page loads, without a reload."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""mix keeps projects and packages in order: what is outdated, what changed, who owns, which keys."""
+"""Maintenance tasks of mix: outdated dependencies, diffs, owners and organization keys."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Members that come and go, torn and full disks, wrong clocks, all under load: nothing is lost."""
+"""Membership changes, corrupt or full disks and clock skew under load lose no writes."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Every line that the hub shows for mix works as it stands, in a home where nothing is set.
+"""The hub's client snippets work verbatim in an empty home directory.
 
-On an open and on a closed hub, and without a word to anybody else: whatever a client is not told
-it asks hex.pm, whose part a proxy plays here that lets nothing through and writes down who came.
+The tests cover hubs with and without anonymous access. An unconfigured client falls back to hex.pm,
+so a proxy blocks and records every request to another host.
 """
 
 from __future__ import annotations

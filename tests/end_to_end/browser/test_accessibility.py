@@ -1,4 +1,4 @@
-"""Every page: no barrier that axe finds, nothing wider than a telephone, no fault of its script."""
+"""Pages have no axe violations, no horizontal overflow on mobile, and no script errors."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Members cut off from one another: a majority goes on, a minority lies to nobody, all meet again.
+"""Network partitions: the majority stays available, the minority acknowledges nothing, all recover.
 
-Each member has a network namespace of its own, on one bridge; where namespaces may not be made, a
-proxy on the loopback lies before each. The ids and the end of the output say which; `long` runs both.
+Each member has its own network namespace on one bridge. If namespaces cannot be created, each member
+runs behind a loopback proxy. The test IDs and the summary name the method; `long` runs both.
 """
 
 from __future__ import annotations

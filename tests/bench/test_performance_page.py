@@ -1,4 +1,4 @@
-"""The one command that measures everything finds its place in docs/performance.md."""
+"""`python -m bench` replaces the tables in the matching sections of docs/performance.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a new user does, in an environment with nothing set: the README's lines as they stand.
+"""The README's commands work verbatim for a new user with an empty environment.
 
 From a checkout, and from a built package in an empty folder. Libraries are those of the tests: an
 installation that fetches them is tried by hand, as it needs an index.

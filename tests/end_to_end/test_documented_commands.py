@@ -1,6 +1,6 @@
-"""What the pages on accounts, organizations and the mirror have people type is not refused.
+"""The commands in the docs on accounts, organizations and the mirror succeed.
 
-Each block is typed in one shell. The other lines of docs/ run in test_recipes, test_first_hour,
+Each block runs in one shell. The other commands in docs/ run in test_recipes, test_quick_start,
 test_operations_pages, test_backup, test_cluster_sh and test_doctor.
 """
 
