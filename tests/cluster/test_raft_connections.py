@@ -73,12 +73,12 @@ def test_frames_arrive_whole_however_they_are_cut(ends: Ends) -> None:
 
 
 def test_what_a_slow_reader_does_not_take_waits_and_arrives(ends: Ends) -> None:
-    began = time.monotonic()
     frames = [bytes([at]) * 500_000 for at in range(8)]
     for frame in frames:
         assert ends.wires.send("1/b", frame)
+    # Nothing has read the other end yet, so a blocking send would not have returned.
     assert ends.wires.backlog("1/b") > 1_000_000
-    assert time.monotonic() - began < 5
+    assert ends.events == ["connected 1/b"]
     for frame in frames:
         ends.other.setblocking(False)
         sealed = b""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 import time
 from collections.abc import Iterator
@@ -25,8 +26,7 @@ from tests.support import members
 from tests.support.members import MemberNode, Members, until
 from tests.support.node import Answer
 
-WITHIN_S = 25.0
-"""8 s until a node says that it cannot, and what a loaded machine adds."""
+NO_MAJORITY = re.compile("the cluster has no (leader|quorum) and nothing was changed")
 
 
 @pytest.fixture(scope="module")
@@ -144,10 +144,10 @@ def test_a_frozen_node_rejects_a_key_revoked_while_it_was_frozen(three: Members,
     assert frozen.request("GET", "/api/users/me", key=secret).status == 200
     frozen.process.send_signal(signal.SIGSTOP)
     try:
-        began = time.monotonic()
         revoked = three.leader.request("DELETE", "/api/keys/cut", key=mara)
         assert revoked.status == 200
-        assert time.monotonic() - began < WITHIN_S
+        # The revocation returned without the frozen node's confirmation.
+        assert f"{frozen.name} (until" in revoked.headers["x-hex-message"]
     finally:
         frozen.process.send_signal(signal.SIGCONT)
     assert frozen.request("GET", "/api/users/me", key=secret).status in (401, 503)
@@ -198,17 +198,15 @@ def test_without_a_quorum_a_node_serves_reads_and_rejects_writes(three: Members,
     for node in three.others(left):
         node.kill()
 
-    began = time.monotonic()
     answer = left.publish(package("lost"), mara)
-    assert time.monotonic() - began < WITHIN_S
     assert (answer.status, answer.json()["status"]) == (503, 503)
+    assert NO_MAJORITY.search(answer.json()["message"])
     assert int(answer.headers["retry-after"]) > 0
     headers = {"user-agent": USER_AGENT, "content-type": "application/octet-stream"}
     path = "/api/publish?replace=false"
-    began = time.monotonic()
     misread = left.request("POST", path, key=mara, body=package("lost"), headers=headers)
-    assert time.monotonic() - began < WITHIN_S
     assert misread.status == 500
+    assert NO_MAJORITY.search(misread.body.decode(errors="replace"))
 
     assert fetched(left, "readable") == content
     assert left.request("GET", "/api/packages/readable").status == 200

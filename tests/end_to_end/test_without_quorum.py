@@ -1,24 +1,34 @@
-"""What a node still does when too few of the others are left to lead it."""
+"""A node without a quorum serves reads and rejects other requests without waiting for a leader."""
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 
 import pytest
 
+from tests.end_to_end import long_deadline
 from tests.end_to_end.person import Person
 from tests.hexhub.packages import package
-from tests.support.members import MemberNode, Members, start, until
-from tests.support.node import PASSWORD, Answer
+from tests.support.members import PATIENT, MemberNode, Members, start, until
+from tests.support.node import PASSWORD
 
 FETCHED = "/repos/acme/tarballs/inner-1.0.0.tar"
 UNKNOWN = "0123456789abcdef" * 2
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _long_deadline() -> Iterator[None]:
+    """Make any request that waits for a leader fail with a client timeout."""
+    module = long_deadline.__name__
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(MemberNode, "prepare", module)
+        patch.setattr(MemberNode, "program", ("-c", f"import {module} as m; m.install(){PATIENT}"))
+        yield
+
+
 @pytest.fixture(scope="module")
 def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Members]:
-    """Three nodes; one of them believes nothing that it cannot ask for."""
+    """Three nodes; hub3 never uses stale permissions."""
     members = start(tmp_path_factory.mktemp("few"), 3, own={"hub3": {"HEXHUB_STALE_RIGHTS": "0"}})
     try:
         members.wait_until_healthy()
@@ -30,21 +40,6 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Members]:
         yield members
     finally:
         members.stop()
-
-
-TRIES = 5
-
-
-def quickly(node: MemberNode, method: str, path: str, **more: object) -> Answer:
-    """An answer within a second. One that waits for a leader takes eight, however often it is asked."""
-    took = []
-    while len(took) < TRIES:  # another process may have had the processor
-        began = time.monotonic()
-        answer = node.request(method, path, **more)  # type: ignore[arg-type]
-        took.append(time.monotonic() - began)
-        if took[-1] < 1:
-            return answer
-    raise AssertionError(f"{method} {path} took {took} s")
 
 
 def left_alone(members: Members, name: str) -> MemberNode:
@@ -68,16 +63,16 @@ def test_reads_use_stale_permissions_and_writes_are_rejected(three: Members) -> 
     assert browser.sign_in("mara", PASSWORD).status == 200
     node = left_alone(three, "hub1")
     for _ in range(2):
-        assert quickly(node, "GET", FETCHED, key=api).body == package("inner")
-        assert quickly(node, "GET", "/api/repos/acme/packages/inner", key=api).status == 200
-        assert quickly(node, "GET", FETCHED).status == 404
+        assert node.request("GET", FETCHED, key=api).body == package("inner")
+        assert node.request("GET", "/api/repos/acme/packages/inner", key=api).status == 200
+        assert node.request("GET", FETCHED).status == 404
         for path in (FETCHED, "/api/repos/acme/packages/inner"):
-            answer = quickly(node, "GET", path, key=UNKNOWN)
+            answer = node.request("GET", path, key=UNKNOWN)
             assert (answer.status, "retry-after" in answer.headers) == (503, True), path
         for path in ("/api/keys", "/api/users/me", "/api/orgs/acme/members", "/api/auth"):
-            assert quickly(node, "GET", path, key=api).status == 503, path
-        assert quickly(node, "POST", "/api/publish", key=api, body=package("new")).status == 503
-        assert quickly(node, "DELETE", "/api/keys/late", key=api).status == 503
+            assert node.request("GET", path, key=api).status == 503, path
+        assert node.request("POST", "/api/publish", key=api, body=package("new")).status == 503
+        assert node.request("DELETE", "/api/keys/late", key=api).status == 503
         for path in ("/packages/acme/inner", "/", "/search?search=inner"):
             page = browser.get(path)
             assert (page.status, b"temporarily read-only" in page.body) == (200, True)
@@ -117,5 +112,5 @@ def test_a_revocation_lists_members_with_stale_permissions(three: Members) -> No
 def test_private_reads_are_rejected_when_stale_permissions_are_disabled(three: Members) -> None:
     key = three.nodes[0].create_key("mara", "api", name="reader")
     node = left_alone(three, "hub3")
-    assert quickly(node, "GET", FETCHED, key=key).status == 503
-    assert quickly(node, "GET", "/help").status == 200
+    assert node.request("GET", FETCHED, key=key).status == 503
+    assert node.request("GET", "/help").status == 200
