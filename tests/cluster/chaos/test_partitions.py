@@ -138,7 +138,7 @@ async def test_each_kind_of_partition_in_sequence(tmp_path: Path, kind: Kind) ->
 async def test_a_partitioned_member_serves_only_local_reads(
     tmp_path: Path, kind: Kind, way: str, leads: bool
 ) -> None:
-    """Everyone who asks it is told within the time that is promised."""
+    """Its writes and barriers never succeed, even if the caller outwaits the store deadline."""
     change, back = (kind.cut, kind.mend) if way == "off" else (kind.deafen, kind.hear)
     async with cluster(tmp_path, kind) as (fleet, net, clients):
         await cut_and_mend(fleet, net, clients, change, back, leads=leads, seconds=ANSWER_SECONDS)
