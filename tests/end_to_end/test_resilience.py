@@ -45,6 +45,11 @@ def within(seconds: float, holds: Callable[[], bool]) -> None:
         time.sleep(0.05)
 
 
+def refuses_connections(node: RunningNode) -> bool:
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", node.port)) != 0
+
+
 def test_in_flight_requests_complete_after_sigterm(node: RunningNode) -> None:
     key = node.create_key("mara", "api")
     assert (
@@ -87,7 +92,7 @@ def test_in_flight_requests_complete_after_sigterm(node: RunningNode) -> None:
         half_sent.wait(20)
         time.sleep(0.3)
         node.process.send_signal(signal.SIGTERM)
-        time.sleep(0.3)
+        within(20, lambda: refuses_connections(node))
         stopping.set()
         assert [each.result(40) for each in uploads] == [201] * 4
         sizes = {each.result(40) for each in downloads}

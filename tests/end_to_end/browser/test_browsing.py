@@ -9,6 +9,7 @@ from playwright.sync_api import Page, expect
 
 from tests.end_to_end.browser.conftest import Window, decoded, sign_in
 from tests.end_to_end.browser.content import Filled
+from tests.support.members import until
 from tests.support.packages import tarball
 
 
@@ -27,14 +28,11 @@ def test_a_package_is_found_while_typing_and_opened_by_keyboard(page: Page) -> N
 def test_documentation_is_found_while_typing(page: Page) -> None:
     page.goto("/")
     expect(page.locator("h1")).to_be_visible()
-
-    def found() -> bool:
-        page.fill("#search", "")
-        page.fill("#search", "kindle")
-        page.wait_for_timeout(400)
-        return "Lantern.kindle/2" in page.locator("#hits").inner_text()
-
-    assert any(found() for _ in range(10))
+    until(
+        lambda: "Lantern.kindle/2" in page.request.get("/search.json?q=kindle").text(),
+        "the documentation is indexed",
+    )
+    page.fill("#search", "kindle")
     page.locator("#hits [role=option]", has_text="Lantern.kindle/2").click()
     page.wait_for_url(re.compile("/docs/lantern/1.1.0/Lantern.html"))
 
