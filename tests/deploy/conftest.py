@@ -18,11 +18,9 @@ def namespace(plane):
 
 
 @pytest.fixture(scope="session")
-def released_charts(tmp_path_factory):
+def released_charts():
     """The chart of each release, by version. The first release had none."""
-    folder = tmp_path_factory.mktemp("releases")
     commits = {"0.1.0": releases.SECOND, "0.2.0": releases.THIRD, "0.3.0": releases.FOURTH}
     return {
-        version: releases.check_out(commit, folder / version) / "k8s/chart"
-        for version, commit in commits.items()
+        version: releases.check_out(commit) / "k8s/chart" for version, commit in commits.items()
     }

@@ -145,8 +145,8 @@ class Drill:
 
 
 @pytest.fixture
-def previous(tmp_path):
-    return releases.check_out(releases.SECOND, tmp_path / "previous")
+def previous():
+    return releases.check_out(releases.SECOND)
 
 
 @pytest.fixture

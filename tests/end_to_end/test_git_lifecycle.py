@@ -78,7 +78,7 @@ def test_commits_survive_an_outage_a_restore_and_an_import(tmp_path):
 
 @pytest.mark.parametrize("release", [releases.SECOND, releases.THIRD], ids=["0.1.0", "0.2.0"])
 def test_an_older_member_publishes_revokes_and_reads_pins(tmp_path, release):
-    root = releases.check_out(release, tmp_path / "old")
+    root = releases.check_out(release)
     cluster = members.start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **SETTINGS)
     try:
         cluster.wait_until_healthy()

@@ -114,7 +114,7 @@ def test_a_job_is_lost_when_its_node_is_killed(start_site, monkeypatch):
     "release", [releases.THIRD, pytest.param(releases.SECOND, marks=pytest.mark.long)]
 )
 def test_an_upgrade_keeps_existing_keys_and_grants_them_nothing(start_site, tmp_path, release):
-    site = start_site(2, root=releases.check_out(release, tmp_path / "old"))
+    site = start_site(2, root=releases.check_out(release))
     new, old = site.cluster
     site.key = old.create_key("root", "api", "repositories", "hub")
     upgrade(new, site.cluster)

@@ -1,6 +1,11 @@
 """The source code of earlier releases, from the Git history."""
 
+import atexit
+import shutil
 import subprocess
+import tempfile
+from functools import cache
+from pathlib import Path
 
 from tests.programs import cannot
 from tests.support.node import ROOT
@@ -16,11 +21,17 @@ PREVIOUS = (ROOT / "tests/upgrade/BASE").read_text().strip()
 ALL = {"first": FIRST, "second": SECOND, "third": THIRD, "previous": PREVIOUS}
 
 
-def check_out(commit, folder):
-    """Extract a release into a new folder, and return the folder."""
-    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
+@cache
+def check_out(commit):
+    """Return a folder with the code of a release, without its tests. Do not modify it.
+
+    All tests of a process share the folder, so Python compiles each module only once.
+    """
+    command = ["git", "archive", commit, "--", ".", ":!tests"]
+    archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
         cannot(f"this clone does not contain commit {commit}")
-    folder.mkdir()
+    folder = Path(tempfile.mkdtemp(prefix=f"hexhub-{commit[:8]}-"))
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
     return folder

@@ -43,7 +43,7 @@ def write_large_config(path):
 
 
 def test_counts_survive_and_stuck_work_resumes(tmp_path):
-    old = releases.check_out(releases.FOURTH, tmp_path / "old")
+    old = releases.check_out(releases.FOURTH)
     large, small = tmp_path / "large.json", tmp_path / "small.json"
     write_large_config(large)
     small.write_text('{"reserved_names": ["acme_*"]}')

@@ -29,7 +29,7 @@ def test_upgrade_withholds_deleted_names_and_lists_served_ones(tmp_path):
         (tmp_path / "upstream.pem").write_text(upstream.public_key())
         settings = mirroring(upstream.url, tmp_path / "upstream.pem")
         settings["DATA_DIR"] = str(tmp_path / "data")
-        old = start("old", settings, root=releases.check_out(releases.FOURTH, tmp_path / "code"))
+        old = start("old", settings, root=releases.check_out(releases.FOURTH))
         for node in (old, upstream):
             node.create_user("mara")
         ours, theirs = (node.create_key("mara", "api") for node in (old, upstream))

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.release
 
 
 def test_import_into_an_old_hub_is_unverified_and_repaired_after_the_upgrade(tmp_path):
-    old = releases.check_out(releases.FOURTH, tmp_path / "old")
+    old = releases.check_out(releases.FOURTH)
     private, public, changed = Registry("acme"), Registry("hexpm"), Registry("acme")
     private.add(package("billing", requirements={"ledger": Requirement("~> 1.0")}))
     private.add(package("ledger"), retired="leaks")

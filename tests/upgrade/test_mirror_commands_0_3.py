@@ -22,7 +22,7 @@ def hexhub(root, node, *arguments, **environment):
 
 
 def test_either_cli_exports_and_imports_with_either_hub(tmp_path):
-    code = releases.check_out(releases.FOURTH, tmp_path / "code")
+    code = releases.check_out(releases.FOURTH)
     with ExitStack() as stack:
 
         def start(name, settings, root=ROOT):

@@ -73,7 +73,7 @@ def check_suspensions(new, old):
 
 
 def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso):
-    root = releases.check_out(releases.SECOND, tmp_path / "old")
+    root = releases.check_out(releases.SECOND)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", WORKERS="2", **sso)
     try:
         members.wait_until_healthy()
@@ -109,7 +109,7 @@ def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso):
 
 
 def test_grants_and_group_removals_hold_with_a_member_that_runs_0_3(tmp_path, sso):
-    root = releases.check_out(releases.FOURTH, tmp_path / "old")
+    root = releases.check_out(releases.FOURTH)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **sso)
     try:
         members.wait_until_healthy()
@@ -148,7 +148,7 @@ def test_grants_and_group_removals_hold_with_a_member_that_runs_0_3(tmp_path, ss
 
 
 def test_offboarding_reports_a_key_from_0_3_before_and_after_the_migration(tmp_path):
-    root = releases.check_out(releases.FOURTH, tmp_path / "old")
+    root = releases.check_out(releases.FOURTH)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
     try:
         members.wait_until_healthy()

@@ -100,7 +100,7 @@ def assert_signed(node, pem):
 
 @pytest.mark.parametrize("release", ["second", "third"])
 def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release):
-    root, stalling = releases.check_out(releases.ALL[release], tmp_path / "old"), package("stalls")
+    root, stalling = releases.check_out(releases.ALL[release]), package("stalls")
     with ExitStack() as stack:
         vault = Minio(tmp_path / "vault")
         vault.start()

@@ -29,7 +29,7 @@ def upload(node, key, *more):
 
 
 def test_members_share_projects_advisories_and_policies(tmp_path):
-    root = releases.check_out(releases.SECOND, tmp_path / "old")
+    root = releases.check_out(releases.SECOND)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
     file = tmp_path / "input"
     try:

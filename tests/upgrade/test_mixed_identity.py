@@ -14,7 +14,7 @@ pytestmark = pytest.mark.release
 
 
 def test_a_member_leads_resynchronizes_and_is_downgraded_among_older_ones(tmp_path):
-    code = releases.check_out(releases.FOURTH, tmp_path / "code")
+    code = releases.check_out(releases.FOURTH)
     with ExitStack() as stack:
         members = start(tmp_path, 3, root=code, HEXHUB_README_PICTURES="false")
         stack.callback(members.stop)

@@ -27,7 +27,7 @@ def tables(node):
 
 
 def test_check_roll_back_upgrade_and_rebuild(tmp_path):
-    old = releases.check_out(releases.FOURTH, tmp_path / "old")
+    old = releases.check_out(releases.FOURTH)
     members = start(tmp_path, 3, root=old, CLUSTER_EXPECT="3")
     try:
         members.wait_until_healthy()

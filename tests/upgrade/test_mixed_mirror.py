@@ -73,7 +73,7 @@ def test_nodes_follow_the_upstream_with_and_without_a_quorum(tmp_path, upstream)
     key = tmp_path / "upstream.pem"
     key.write_bytes(signing_key.public_key_pem(upstream.key))
     settings = mirroring(f"http://127.0.0.1:{upstream.server_port}", key)
-    root = releases.check_out(releases.FOURTH, tmp_path / "old")
+    root = releases.check_out(releases.FOURTH)
     members = start(tmp_path, 3, root=root, **settings)
     try:
         members.wait_until_healthy()

@@ -27,7 +27,7 @@ def test_records_of_a_mixed_cluster_apply_on_the_last_upgraded_member(tmp_path):
         stack.callback(upstream.stop)
         (tmp_path / "upstream.pem").write_text(upstream.public_key())
         settings = mirroring(upstream.url, tmp_path / "upstream.pem")
-        root = releases.check_out(releases.FOURTH, tmp_path / "old")
+        root = releases.check_out(releases.FOURTH)
         members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **settings)
         stack.callback(members.stop)
         members.wait_until_healthy()

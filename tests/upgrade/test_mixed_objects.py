@@ -14,7 +14,7 @@ pytestmark = pytest.mark.release
 
 
 def test_each_version_copies_its_objects_from_the_other(tmp_path):
-    root = releases.check_out(releases.FOURTH, tmp_path / "old")
+    root = releases.check_out(releases.FOURTH)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
 
     def objects(node):

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.release
 
 
 def test_only_a_move_that_failed_before_waits_for_the_upgrade(tmp_path):
-    root = releases.check_out(releases.FOURTH, tmp_path / "old")
+    root = releases.check_out(releases.FOURTH)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", DEPENDENCY_CHECK="off")
     try:
         members.wait_until_healthy()

@@ -26,7 +26,7 @@ def test_an_upgrade_and_a_failover_need_no_claim(tmp_path):
     cluster = members.start(
         tmp_path,
         3,
-        root=releases.check_out(releases.FOURTH, tmp_path / "old"),
+        root=releases.check_out(releases.FOURTH),
         own={"hub3": {"HEXHUB_BACKUP_DIR": str(separate)}},
         HEXHUB_README_PICTURES="false",
         STORAGE_PATH=str(tmp_path / "storage"),

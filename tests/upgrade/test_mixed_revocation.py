@@ -67,7 +67,7 @@ def creating_keys(node, key):
 
 
 def test_busy_cluster_revokes_during_its_upgrade_and_finishes_it(tmp_path):
-    root = releases.check_out(releases.FOURTH, tmp_path / "old")
+    root = releases.check_out(releases.FOURTH)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", RATE_LIMITS="false")
 
     def statuses(credential):

@@ -24,7 +24,7 @@ def findings(node):
 
 
 def test_an_older_member_is_not_verified_and_a_mistyped_prefix_is_reported(tmp_path):
-    old = releases.check_out(releases.FOURTH, tmp_path / "old")
+    old = releases.check_out(releases.FOURTH)
     with ExitStack() as stack:
         minio = Minio(tmp_path / "minio")
         minio.start()

@@ -16,7 +16,7 @@ SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 
 
 def test_voters_change_under_an_older_leader(tmp_path):
-    code = releases.check_out(releases.FOURTH, tmp_path / "code")
+    code = releases.check_out(releases.FOURTH)
     with ExitStack() as stack:
         members = start(tmp_path, 3, root=code, **SETTINGS)
         stack.callback(members.stop)

@@ -24,8 +24,8 @@ def is_compatible(old, new):
 
 
 @pytest.mark.parametrize("commit", list(ALL.values()), ids=list(ALL))
-def test_public_names_and_arguments_still_exist(tmp_path, commit):
-    release = check_out(commit, tmp_path / "release")
+def test_public_names_and_arguments_still_exist(commit):
+    release = check_out(commit)
     output = subprocess.check_output(
         [sys.executable, public_api.__file__], env=os.environ | {"PYTHONPATH": str(release)}
     )

@@ -36,7 +36,7 @@ def wait_for_migration(members):
 
 
 def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):
-    old = releases.check_out(releases.SECOND, tmp_path / "old")
+    old = releases.check_out(releases.SECOND)
     expires = (utc_now() + timedelta(days=7)).date()
     new_control = ("advisory", "accept", "acme", "CVE-2026-1", "--reason=x", f"--expires={expires}")
     members = start(tmp_path, 3, root=old)
@@ -87,7 +87,7 @@ def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):
     ("release", "old_schema"), [(releases.THIRD, 2), (releases.FOURTH, 3)], ids=["0.2.0", "0.3.0"]
 )
 def test_a_rolling_upgrade_fails_no_request(tmp_path, release, old_schema):
-    old = releases.check_out(release, tmp_path / "old")
+    old = releases.check_out(release)
     members = start(tmp_path, 3, root=old, HEXHUB_README_PICTURES="false")
     try:
         members.wait_until_healthy()
@@ -121,7 +121,7 @@ def test_a_rolling_upgrade_fails_no_request(tmp_path, release, old_schema):
 
 
 def test_approvals_are_refused_while_a_member_runs_the_first_release(tmp_path):
-    old = releases.check_out(releases.FIRST, tmp_path / "old")
+    old = releases.check_out(releases.FIRST)
     approvals = ("package", "publishing", "hexpm/decimal", "--approvals", "1")
     members = start(tmp_path, 2, root=old, CLUSTER_EXPECT="2")
     try:

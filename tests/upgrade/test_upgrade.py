@@ -191,9 +191,9 @@ def test_a_backup_of_an_earlier_format_is_restored(number: str, tmp_path: Path) 
 
 
 @pytest.fixture(params=list(releases.ALL.values()), ids=list(releases.ALL))
-def base(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
-    """The code of an earlier release, in a folder of its own."""
-    return releases.check_out(request.param, tmp_path / "base")
+def base(request: pytest.FixtureRequest) -> Path:
+    """The code of an earlier release."""
+    return releases.check_out(request.param)
 
 
 @pytest.mark.release

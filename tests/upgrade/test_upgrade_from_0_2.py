@@ -17,8 +17,8 @@ ROTATE = ("signing-key", "rotate", "--yes")
 
 
 @pytest.fixture(scope="module")
-def old_code(tmp_path_factory):
-    return releases.check_out(releases.THIRD, tmp_path_factory.mktemp("release") / "code")
+def old_code():
+    return releases.check_out(releases.THIRD)
 
 
 @pytest.fixture

@@ -69,7 +69,7 @@ def publish_from_ci(node, key):
 def main(commit):
     with tempfile.TemporaryDirectory() as temporary, ExitStack() as stack:
         root = Path(temporary)
-        source = releases.check_out(commit, root / "source")
+        source = releases.check_out(commit)
         saved, hub = root / "saved", root / "hub"
         for folder in (saved, hub, root / "upstream"):
             folder.mkdir()
