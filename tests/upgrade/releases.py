@@ -17,8 +17,10 @@ THIRD = "ec30c8d1f03683240efe275e115a7cf692198e6e"
 """Version 0.2.0."""
 FOURTH = "93f07a44085fbc9339dc9045cdc820dc7a84141a"
 """Version 0.3.0."""
+FIFTH = "22149cbb46b9acc6cb73f05b714364f8c15905c1"
+"""Version 0.4.0."""
 PREVIOUS = (ROOT / "tests/upgrade/BASE").read_text().strip()
-ALL = {"first": FIRST, "second": SECOND, "third": THIRD, "previous": PREVIOUS}
+ALL = {"first": FIRST, "second": SECOND, "third": THIRD, "fourth": FOURTH, "previous": PREVIOUS}
 
 
 @cache

@@ -10,6 +10,7 @@ from hexhub.hub import utc_now
 from hexhub.schema import schema
 from tests.end_to_end import balancers
 from tests.end_to_end.traffic import Traffic, sha256
+from tests.hexhub.packages import package
 from tests.support.members import start, until
 from tests.support.node import ROOT
 from tests.upgrade import releases
@@ -84,7 +85,12 @@ def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("release", "old_schema"), [(releases.THIRD, 2), (releases.FOURTH, 3)], ids=["0.2.0", "0.3.0"]
+    ("release", "old_schema"),
+    [
+        pytest.param(releases.THIRD, 2, id="0.2.0", marks=pytest.mark.long),
+        pytest.param(releases.FOURTH, 3, id="0.3.0"),
+        pytest.param(releases.FIFTH, 4, id="0.4.0"),
+    ],
 )
 def test_a_rolling_upgrade_fails_no_request(tmp_path, release, old_schema):
     old = releases.check_out(release)
@@ -114,8 +120,14 @@ def test_a_rolling_upgrade_fails_no_request(tmp_path, release, old_schema):
 
         assert last.stop() == 0
         last.root = old
-        refusal = last.try_command("serve").text
-        assert f"schema {schema.number}, this program knows {old_schema}" in refusal
+        if old_schema == schema.number:  # without a migration, a member can be downgraded
+            last.start()
+            members.wait_until_healthy()
+            last.must_publish(package("downgraded"), key)
+            assert first.request("GET", "/packages/downgraded").status == 200
+        else:
+            refusal = last.try_command("serve").text
+            assert f"schema {schema.number}, this program knows {old_schema}" in refusal
     finally:
         members.stop()
 

@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -13,15 +14,19 @@ from click.testing import CliRunner
 
 from hexhub.cli import hexhub
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
+from hexhub.hub import utc_now
 from hexhub.schema import schema
 from tests.hexhub.packages import docs, package
 from tests.support.members import Members, start, until
 from tests.support.node import ROOT, RunningNode, run
 from tests.upgrade import releases
 from tests.upgrade.raised import raise_numbers
-from tests.upgrade.write import ACKNOWLEDGED, HERE, PASSPHRASE, SECRET, fill
+from tests.upgrade.write import ACKNOWLEDGED, HERE, MOVED_VERSIONS, PASSPHRASE, SECRET, fill
 
 FORMATS = sorted(path.name.removeprefix("fingerprint-") for path in HERE.glob("fingerprint-*"))
+WITH_UNFINISHED_MOVE = [
+    name for name in FORMATS if SCHEMA_OF_RELEASE.get(name.partition("-")[2], 1) >= 4
+]
 
 
 def unpack(archive: Path, folder: Path) -> None:
@@ -58,6 +63,28 @@ def check_controls(node: RunningNode) -> None:
     assert "release.retire" in node.command("hook", "list")
 
 
+def check_move(node: RunningNode, started_at: datetime) -> None:
+    """This process finishes the move that `stop_during_move` started."""
+
+    def find_ended_move():
+        jobs = node.operator("GET", "/jobs")
+        return next(
+            (job for job in jobs if job["kind"] == "package move" and job["ended_at"]), None
+        )
+
+    job = until(find_ended_move, "the move has ended")
+    assert job["state"] == "done"
+    assert datetime.fromisoformat(job["ended_at"]) > started_at
+    key = node.create_key("mara", "api", "repositories", name="moved")
+    for version in MOVED_VERSIONS:
+        path = f"tarballs/moving-{version}.tar"
+        assert node.request("GET", f"/repos/zenith/{path}", key=key).body == package(
+            "moving", version
+        )
+        assert node.request("GET", f"/repos/acme/{path}", key=key).status == 404
+    node.must_publish(package("moving", "2.0.0"), key, "zenith")  # its locks are released
+
+
 def test_a_store_is_kept_of_the_format_of_today() -> None:
     from cluster.journal import FORMAT
 
@@ -67,6 +94,7 @@ def test_a_store_is_kept_of_the_format_of_today() -> None:
 @pytest.mark.parametrize("number", FORMATS)
 def test_a_store_of_an_earlier_format_is_opened(number: str, tmp_path: Path) -> None:
     unpack(HERE / f"format-{number}.tar.gz", tmp_path / "data")
+    started_at = utc_now()
     node = RunningNode(tmp_path, {"SECRET_KEY_BASE": SECRET})
     try:
         assert node.fingerprint() == (HERE / f"fingerprint-{number}").read_text().strip()
@@ -74,6 +102,8 @@ def test_a_store_of_an_earlier_format_is_opened(number: str, tmp_path: Path) -> 
         assert node.operator("GET", "/cluster")["schema"] == schema.number
         if number != "1":
             check_controls(node)
+        if number in WITH_UNFINISHED_MOVE:
+            check_move(node, started_at)
     finally:
         assert node.stop() == 0
 
@@ -190,13 +220,25 @@ def test_a_backup_of_an_earlier_format_is_restored(number: str, tmp_path: Path) 
         assert node.stop() == 0
 
 
-@pytest.fixture(params=list(releases.ALL.values()), ids=list(releases.ALL))
+@pytest.fixture
 def base(request: pytest.FixtureRequest) -> Path:
     """The code of an earlier release."""
     return releases.check_out(request.param)
 
 
+def bases(*in_ci: str) -> pytest.MarkDecorator:
+    """Run a test from every earlier release. Those not named are in the `long` tier."""
+    params = [
+        pytest.param(
+            commit, id=name, marks=pytest.mark.release if name in in_ci else pytest.mark.long
+        )
+        for name, commit in releases.ALL.items()
+    ]
+    return pytest.mark.parametrize("base", params, indirect=True)
+
+
 @pytest.mark.release
+@bases("second", "third", "fourth", "previous")
 def test_this_version_goes_on_where_the_one_before_ended(base: Path, tmp_path: Path) -> None:
     folder = tmp_path / "node"
     folder.mkdir()
@@ -232,18 +274,7 @@ def _everywhere(members: Members, key: str, written: list[str]) -> None:
         assert inner.body == package("inner")
 
 
-def bases(*in_ci: str) -> pytest.MarkDecorator:
-    """Run a test from every earlier release. Those not named are in the `long` tier."""
-    params = [
-        pytest.param(
-            commit, id=name, marks=pytest.mark.release if name in in_ci else pytest.mark.long
-        )
-        for name, commit in releases.ALL.items()
-    ]
-    return pytest.mark.parametrize("base", params, indirect=True)
-
-
-@bases("third", "previous")
+@bases("fourth", "previous")
 def test_a_cluster_is_brought_to_this_version_member_by_member(base: Path, tmp_path: Path) -> None:
     _upgrade(tmp_path, base, ROOT)
 

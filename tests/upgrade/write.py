@@ -6,6 +6,7 @@ Run it once for each release.
 from __future__ import annotations
 
 import json
+import subprocess
 import sys
 import tarfile
 import tempfile
@@ -21,6 +22,24 @@ PASSPHRASE = "correct horse battery"
 ACKNOWLEDGED = "acknowledged.json"
 """In the store of a node that was killed: the names of packages whose publish was answered."""
 WRITERS, WRITES = 4, 24
+MOVED_VERSIONS = ("1.0.0", "1.1.0", "1.2.0")
+START_MOVE = """
+import asyncio, os
+from pathlib import Path
+from hexhub import config
+from hexhub.domain.core import audit, budget
+from hexhub.domain.lifecycle import package_moves
+from hexhub.node import app
+
+budget.BATCH_SIZE = 1  # one release per batch
+
+async def main():
+    async with app.open_hub(config.load(dict(os.environ), checkout=Path.cwd())) as hub:
+        arguments = (audit.OPERATOR, "acme", "moving", "zenith", hub.now())
+        assert (await hub.store.transact(package_moves.move, *arguments)).job
+
+asyncio.run(main())
+"""
 
 
 def fill(node: RunningNode) -> None:
@@ -55,6 +74,17 @@ def enable_controls(node: RunningNode) -> None:
     ):
         node.command(*command.split())
     assert node.publish(package("reviewed", "1.1.0"), key).status < 300
+
+
+def stop_during_move(node: RunningNode) -> None:
+    """Stop the node, and commit only the first batch of a move of acme/moving to zenith."""
+    node.create_organization("zenith", "mara")
+    key = node.create_key("mara", "api", name="move")
+    for version in MOVED_VERSIONS:
+        node.must_publish(package("moving", version), key, "acme")
+    assert node.stop() == 0
+    command = [sys.executable, "-c", START_MOVE]
+    subprocess.run(command, cwd=node.root, env=node.environment, check=True)
 
 
 def kill_under_writes(node: RunningNode) -> list[str]:
@@ -95,14 +125,15 @@ def _archive(target: Path, data: Path) -> None:
 def main(number: str, checkout: str) -> None:
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
-        node = RunningNode(root, {"SECRET_KEY_BASE": SECRET}, Path(checkout).resolve())
+        settings = {"SECRET_KEY_BASE": SECRET, "HEXHUB_README_PICTURES": "false"}
+        node = RunningNode(root, settings, Path(checkout).resolve())
         fill(node)
         enable_controls(node)
         (root / "passphrase").write_text(PASSPHRASE)
         target = HERE / f"backup-{number}.tar.gz"
         node.command("backup", "create", str(target), "--passphrase-file", str(root / "passphrase"))
         (HERE / f"fingerprint-{number}").write_text(node.fingerprint() + "\n")
-        assert node.stop() == 0
+        stop_during_move(node)
         _archive(HERE / f"format-{number}.tar.gz", root / "data")
         node.restart()
         acknowledged = kill_under_writes(node)

@@ -1,6 +1,7 @@
 """Writes the files that users save from a release: `python -m tests.upgrade.write_saved_files COMMIT`.
 
-Run it once for each release. `data` is the hub that they came from.
+Run it once for each release. `data` is the hub that they came from. Since 0.4.0, `backup.tar.gz` is
+its backup, and `mirror-2.tar` an export in format 2.
 """
 
 import json
@@ -12,9 +13,12 @@ from pathlib import Path
 
 from tests.hexhub.packages import package
 from tests.support.issuer import issuing_beside
+from tests.support.members import until
 from tests.support.node import RunningNode
+from tests.support.origins import Origin
+from tests.support.source_registry import Registry
 from tests.upgrade import releases
-from tests.upgrade.write import HERE, SECRET
+from tests.upgrade.write import HERE, PASSPHRASE, SECRET
 
 SETTINGS = {"SECRET_KEY_BASE": SECRET, "HEXHUB_URL": "https://hub.example.com"}
 JOB = {
@@ -35,6 +39,9 @@ CONFIGURATION = (
     "publisher only acme/core",
     "package publishing acme/core --approvals 1",
 )
+BEFORE_0_4 = (releases.FIRST, releases.SECOND, releases.THIRD, releases.FOURTH)
+TOOL = b"a precompiled tool"
+LIBRARY = b"defmodule Library do\nend\n"
 
 
 def archive_of(commit):
@@ -66,6 +73,82 @@ def publish_from_ci(node, key):
     return node.request("GET", path, key=key).body
 
 
+def download(node, *paths, key=None):
+    for path in paths:
+        until(lambda path=path: node.request("GET", path, key=key).status == 200, path)
+
+
+def export_until(node, folder, condition, what):
+    """Repeat an export, which revalidates every cached file, until the hub detects a change."""
+
+    def is_detected():
+        node.command("mirror", "export", str(folder / "discarded.tar"), "--upstream", "vendor")
+        return condition()
+
+    until(is_detected, what)
+
+
+def record_upstream_changes(node, upstream, key, folder):
+    """Cache packages, then remove a package and a release upstream, and withdraw a retirement."""
+    for name, version in (("evil", "1.0.0"), ("pine", "1.0.0"), ("pine", "1.1.0")):
+        upstream.must_publish(package(name, version), key)
+    upstream.must_publish(package("leaky"), key)
+    retire = "/api/packages/leaky/releases/1.0.0/retire"
+    body = json.dumps({"reason": "security", "message": "leaks keys"}).encode()
+    headers = {"content-type": "application/json"}
+    assert upstream.request("POST", retire, key=key, body=body, headers=headers).status == 204
+    for name in ("evil", "pine", "leaky"):
+        download(node, f"/packages/{name}", f"/tarballs/{name}-1.0.0.tar")
+    export_until(node, folder, lambda: True, "the files are stored")
+
+    upstream.command("package", "remove", "hexpm/evil", "--reason", "malware", "--yes")
+    for path in ("/api/packages/pine/releases/1.1.0", retire):
+        assert upstream.request("DELETE", path, key=key).status == 204
+
+    def is_recorded():
+        entry = node.request("GET", "/packages/leaky").body
+        is_current = entry == upstream.request("GET", "/packages/leaky").body
+        return is_current and len(node.operator("GET", "/mirror/removed")) == 2
+
+    export_until(node, folder, is_recorded, "the removals and the withdrawn retirement")
+
+
+def mirror_vendor(node, stack, folder):
+    """Add the upstream `vendor`, and cache `pro`. The vendor then removes pro 1.0.0."""
+    vendor = Registry("vendor")
+    vendor.secret = "license key"
+    for version in ("1.0.0", "1.1.0"):
+        vendor.add(package("pro", version))
+    url = stack.enter_context(vendor.build().serve())
+    options = ("--org", "acme", "--fingerprint", vendor.fingerprint, "--key-file", "-")
+    node.command("upstream", "add", "vendor", url, *options, stdin=vendor.secret)
+    paths = ("packages/pro", "tarballs/pro-1.0.0.tar", "tarballs/pro-1.1.0.tar")
+    key = node.create_key("mara", "repositories", name="vendor")
+    download(node, *(f"/upstreams/vendor/{path}" for path in paths), key=key)
+    export_until(node, folder, lambda: True, "the files are stored")
+
+    del vendor.releases["pro"]["1.0.0"]
+    vendor.build()
+    removals = "/mirror/removed?upstream=vendor"
+    export_until(node, folder, lambda: node.operator("GET", removals), "the vendor's removal")
+
+
+def mirror_source(node, stack, folder):
+    """Allow a source, and cache its file `tool` and its Git repository `library`."""
+    origin = stack.enter_context(Origin(folder / "origin").serve())
+    origin.files["/acme/tool"] = TOOL
+    origin.repository("acme/library").commit({"library.ex": LIBRARY}, tag="v1.0.0")
+    node.command("mirror", "source", "add", f"{origin.url}/acme")
+    prefix = f"/sources/{origin.host}/acme"
+    download(node, f"{prefix}/tool", f"{prefix}/library.git/info/refs?service=git-upload-pack")
+
+
+def withhold_name(node):
+    """Publish and remove hexpm/former, so that the hub never requests that name upstream."""
+    node.must_publish(package("former"), node.create_key("mara", "api", name="former"))
+    node.command("package", "remove", "hexpm/former", "--reason", "a mistake", "--yes")
+
+
 def main(commit):
     with tempfile.TemporaryDirectory() as temporary, ExitStack() as stack:
         root = Path(temporary)
@@ -73,10 +156,11 @@ def main(commit):
         saved, hub = root / "saved", root / "hub"
         for folder in (saved, hub, root / "upstream"):
             folder.mkdir()
-        upstream = RunningNode(root / "upstream", {}, source)
+        upstream = RunningNode(root / "upstream", {"HEXHUB_README_PICTURES": "false"}, source)
         stack.callback(upstream.stop)
         upstream.create_user("author")
-        upstream.must_publish(package("decimal"), upstream.create_key("author", "api"))
+        author = upstream.create_key("author", "api")
+        upstream.must_publish(package("decimal"), author)
         (saved / "upstream.pem").write_text(upstream.public_key())
         settings = SETTINGS | mirror_settings(upstream.url, saved / "upstream.pem")
         node = RunningNode(hub, settings, source)
@@ -86,6 +170,15 @@ def main(commit):
         for path in ("/packages/decimal", "/tarballs/decimal-1.0.0.tar"):
             assert node.request("GET", path).status == 200
         node.command("mirror", "export", str(saved / "mirror.tar"))
+        if commit not in BEFORE_0_4:
+            mirror_vendor(node, stack, root)
+            record_upstream_changes(node, upstream, author, root)
+            mirror_source(node, stack, root)
+            withhold_name(node)
+            node.command("mirror", "export", str(saved / "mirror-2.tar"), "--upstream", "vendor")
+            (root / "passphrase").write_text(PASSPHRASE)
+            passphrase = ("--passphrase-file", str(root / "passphrase"))
+            node.command("backup", "create", str(saved / "backup.tar.gz"), *passphrase)
         if commit != releases.FIRST:  # which has no attestations and no hub.yaml
             attestation = publish_from_ci(node, node.create_key("mara", "api"))
             (saved / "attestation.json").write_bytes(attestation)
