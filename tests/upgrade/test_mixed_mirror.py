@@ -69,7 +69,7 @@ def has_lists(node):
     return b"hexhub_mirror_lists_current 1.0" in node.request("GET", "/metrics").body
 
 
-def test_nodes_follow_the_upstream_with_and_without_a_quorum(tmp_path, upstream):
+def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream):
     key = tmp_path / "upstream.pem"
     key.write_bytes(signing_key.public_key_pem(upstream.key))
     settings = mirroring(f"http://127.0.0.1:{upstream.server_port}", key)

@@ -13,7 +13,7 @@ from tests.upgrade.test_rolling_upgrade import upgrade
 pytestmark = pytest.mark.release
 
 
-def test_each_version_copies_its_objects_from_the_other(tmp_path):
+def test_each_version_backfills_objects_from_the_other(tmp_path):
     root = releases.check_out(releases.FOURTH)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
 

@@ -10,7 +10,7 @@ from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 pytestmark = pytest.mark.release
 
 
-def test_only_a_move_that_failed_before_waits_for_the_upgrade(tmp_path):
+def test_only_an_oversized_move_requires_a_completed_upgrade(tmp_path):
     root = releases.check_out(releases.FOURTH)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", DEPENDENCY_CHECK="off")
     try:

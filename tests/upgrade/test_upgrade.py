@@ -85,7 +85,7 @@ def check_move(node: RunningNode, started_at: datetime) -> None:
     node.must_publish(package("moving", "2.0.0"), key, "zenith")  # its locks are released
 
 
-def test_a_store_is_kept_of_the_format_of_today() -> None:
+def test_the_current_journal_format_has_a_fixture() -> None:
     from cluster.journal import FORMAT
 
     assert int(FORMATS[-1].partition("-")[0]) >= FORMAT
@@ -109,9 +109,7 @@ def test_a_store_of_an_earlier_format_is_opened(number: str, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("number", FORMATS)
-def test_a_store_that_was_killed_under_writes_has_all_it_acknowledged(
-    number: str, tmp_path: Path
-) -> None:
+def test_acknowledged_writes_survive_a_crash_and_an_upgrade(number: str, tmp_path: Path) -> None:
     unpack(HERE / f"killed-{number}.tar.gz", tmp_path / "data")
     acknowledged = json.loads((tmp_path / "data" / ACKNOWLEDGED).read_text())
     assert len(acknowledged) >= 24
@@ -124,8 +122,8 @@ def test_a_store_that_was_killed_under_writes_has_all_it_acknowledged(
         assert node.stop() == 0
 
 
-def test_every_number_can_be_raised(tmp_path: Path) -> None:
-    """The program of tomorrow takes the data of today, and today's leaves tomorrow's alone."""
+def test_every_format_version_can_be_incremented(tmp_path: Path) -> None:
+    """The next release opens the current data, and this release refuses the next one's."""
     tomorrow = raise_numbers(tmp_path / "tomorrow")
     unpack(HERE / f"killed-{FORMATS[-1]}.tar.gz", tmp_path / "data")
     environment = {"PATH": os.environ["PATH"], "DATA_DIR": str(tmp_path / "data")}
@@ -165,7 +163,7 @@ def test_every_number_can_be_raised(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("number", FORMATS)
-def test_a_dry_run_says_what_a_start_would_do_and_does_nothing(number: str, tmp_path: Path) -> None:
+def test_a_dry_run_reports_the_migration_and_changes_nothing(number: str, tmp_path: Path) -> None:
     unpack(HERE / f"format-{number}.tar.gz", tmp_path / "data")
     before = {path: path.read_bytes() for path in _files(tmp_path)}
     environ = {"DATA_DIR": str(tmp_path / "data"), "SECRET_KEY_BASE": SECRET}
@@ -239,7 +237,7 @@ def bases(*in_ci: str) -> pytest.MarkDecorator:
 
 @pytest.mark.release
 @bases("second", "third", "fourth", "previous")
-def test_this_version_goes_on_where_the_one_before_ended(base: Path, tmp_path: Path) -> None:
+def test_a_single_node_is_upgraded_in_place(base: Path, tmp_path: Path) -> None:
     folder = tmp_path / "node"
     folder.mkdir()
     node = RunningNode(folder, {}, base)
@@ -275,14 +273,12 @@ def _everywhere(members: Members, key: str, written: list[str]) -> None:
 
 
 @bases("fourth", "previous")
-def test_a_cluster_is_brought_to_this_version_member_by_member(base: Path, tmp_path: Path) -> None:
+def test_a_rolling_upgrade_replicates_writes_and_revocations(base: Path, tmp_path: Path) -> None:
     _upgrade(tmp_path, base, ROOT)
 
 
 @bases("previous")
-def test_a_cluster_is_brought_to_raised_numbers_member_by_member(
-    base: Path, tmp_path: Path
-) -> None:
+def test_a_rolling_upgrade_to_incremented_format_versions(base: Path, tmp_path: Path) -> None:
     _upgrade(tmp_path, base, raise_numbers(tmp_path / "tomorrow"))
 
 
