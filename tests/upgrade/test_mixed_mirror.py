@@ -1,4 +1,4 @@
-"""Upstream polling in a cluster with a read replica and a member that runs 0.3.0."""
+"""Upstream polling in a cluster with a read replica and a member that runs an earlier release."""
 
 import threading
 from collections import Counter
@@ -69,11 +69,12 @@ def has_lists(node):
     return b"hexhub_mirror_lists_current 1.0" in node.request("GET", "/metrics").body
 
 
-def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream):
+@pytest.mark.parametrize("release", [pytest.param("fourth", marks=pytest.mark.long), "previous"])
+def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, release):
     key = tmp_path / "upstream.pem"
     key.write_bytes(signing_key.public_key_pem(upstream.key))
     settings = mirroring(f"http://127.0.0.1:{upstream.server_port}", key)
-    root = releases.check_out(releases.FOURTH)
+    root = releases.check_out(releases.ALL[release])
     members = start(tmp_path, 3, root=root, **settings)
     try:
         members.wait_until_healthy()

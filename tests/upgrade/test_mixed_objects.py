@@ -1,4 +1,4 @@
-"""Object backfill, its count and readiness in a cluster with a member that runs 0.3.0."""
+"""Object backfill, its count and readiness with a member that runs an earlier release."""
 
 import os
 import shutil
@@ -13,8 +13,9 @@ from tests.upgrade.test_rolling_upgrade import upgrade
 pytestmark = pytest.mark.release
 
 
-def test_each_version_backfills_objects_from_the_other(tmp_path):
-    root = releases.check_out(releases.FOURTH)
+@pytest.mark.parametrize("release", [pytest.param("fourth", marks=pytest.mark.long), "previous"])
+def test_each_version_backfills_objects_from_the_other(tmp_path, release):
+    root = releases.check_out(releases.ALL[release])
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
 
     def objects(node):
