@@ -45,6 +45,8 @@ from hexhub.hub import Hub
 from hexhub.node import app
 from hexhub.schema import PUBLIC, Downloads, Package, Release
 from hexhub.task_runner import TaskRunner
+from hexhub.timings import Timings
+from tests.support.clock import ManualClock
 
 PUBLISHES, DOWNLOADED, BULK_PUBLISHES = 5, 200, 500
 RUNS_PER_DAY = 288
@@ -192,12 +194,12 @@ async def run(folder: Path, endpoint: str, packages: int) -> None:
     async with open_hub(folder, settings) as hub:
         schedule, results = hub.backups, []
         assert isinstance(schedule, BucketSchedule)
-        baseline_mb, now = memory_mb(), hub.now()
-        source = replace(hub.backup_source(), now=lambda: now)
+        baseline_mb, clock = memory_mb(), ManualClock(Timings())
+        clock.stop()
+        source = replace(hub.backup_source(), clock=clock)
 
         async def back_up(name: str | None, *, rescan: bool = False) -> None:
-            nonlocal now
-            now += timedelta(seconds=1)  # backups are named by the second
+            clock.advance(1)  # backups are named by the second
             row = await measure(schedule.run(source, rescan=rescan), endpoint, baseline_mb)
             if name:
                 results.append([name, *row])
@@ -215,7 +217,7 @@ async def run(folder: Path, endpoint: str, packages: int) -> None:
             await add_activity(hub, names, PUBLISHES, seed)
             await back_up(None)
         await back_up(f"Rescan that retains {RUNS_PER_DAY} more backups", rescan=True)
-        now += timedelta(days=2)
+        clock.ahead += timedelta(days=2)
         await back_up("Rescan that deletes them", rescan=True)
     head = (
         "Run",

@@ -82,7 +82,7 @@ async def measure(packages: int, releases: int, locked: int, count: int) -> None
             print(f"check of {locked} locked packages over HTTP: {statistics.median(times):.0f} ms")
 
             await fill(hub, count, locks)
-            checks = ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.now)
+            checks = ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.clock)
             hub.hub.store.subscribe(checks.changed)
             name = next(
                 each.name for each in locks[0] if all(each not in other for other in locks[1:])

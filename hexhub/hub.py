@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, fields
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from hexhub.backup import access as backup_access
 from hexhub.backup.schedule import Schedule
 from hexhub.backup.write import Source
+from hexhub.clock import Clock
 from hexhub.derived.audit_pages import AuditPages
 from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.derived.member_summaries import MemberSummaries
@@ -59,15 +60,11 @@ from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
 from hexhub.tasks.storage_migration import StorageMigration
 from hexhub.tasks.usage_counters import UsageCounters
+from hexhub.timings import Timings
 
 if TYPE_CHECKING:
     from cluster import Node, Store
     from cluster.discovery import Peer
-
-
-def utc_now() -> datetime:
-    """The current time."""
-    return datetime.now(UTC)  # noqa: TID251 - this is hub.now
 
 
 @dataclass(kw_only=True)
@@ -282,7 +279,7 @@ class Hub:
     """The staleness at which a read replica fails `/health/read`; 0 is unlimited."""
     test_mode: bool = False
     first_run_token: str | None = None
-    now: Callable[[], datetime] = field(default=utc_now)
+    clock: Clock
     find_peer: Callable[[str], Awaitable[Peer]]
     """Resolves `name@host[:port]` to a member's cluster address. Raises errors.Invalid."""
     assistants: Counter[str] = field(default_factory=Counter)
@@ -295,6 +292,15 @@ class Hub:
     reload: Callable[[], Awaitable[ReloadResult]] | None = None
     """Reloads settings. Raises errors.CannotStart. None if there is no source to reload from."""
 
+    def now(self) -> datetime:
+        """The current time."""
+        return self.clock.now()
+
+    @property
+    def timings(self) -> Timings:
+        """The timeouts of real I/O."""
+        return self.clock.timings
+
     @cached_property
     def audit_pages(self) -> AuditPages:
         """Reads the audit logs by page number."""
@@ -304,7 +310,7 @@ class Hub:
     def tasks(self) -> TaskRunner:
         """The supervisor of this node's background tasks."""
         # A former member leads an empty hub, whose backups would displace the cluster's.
-        return TaskRunner(lambda: self.node.leading and not self.node.former_member)
+        return TaskRunner(lambda: self.node.leading and not self.node.former_member, self.clock)
 
     @property
     def anonymous_read(self) -> str:
@@ -354,7 +360,7 @@ class Hub:
     @property
     def lock_check(self) -> LockCheck:
         """A new lock file checker, with an empty cache."""
-        return LockCheck(self.store, self.registry.filtered.rules, self.upstreams)
+        return LockCheck(self.store, self.registry.filtered.rules, self.upstreams, self.timings)
 
     @property
     def api_url(self) -> str:
@@ -368,7 +374,7 @@ class Hub:
             storage=self.storage,
             root=self.keys.root,
             fingerprint=self.keys.fingerprint,
-            now=self.now,
+            clock=self.clock,
             access=self._describe_access,
         )
 

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import re
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from contextlib import (
     AbstractAsyncContextManager,
     asynccontextmanager,
     contextmanager,
     nullcontext,
-    suppress,
 )
 from dataclasses import KW_ONLY, dataclass
 from typing import TypeVar
@@ -19,6 +17,7 @@ from typing import TypeVar
 import structlog
 
 from cluster import ClusterError, NoLeader, TooLarge
+from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.errors import HubError
 
 RETRY_S = 5.0
@@ -76,17 +75,36 @@ class TaskStatus:
     last_error: str | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class _Pause:
+    until: float
+    wake: asyncio.Event | None
+
+    def has_ended(self, now: float) -> bool:
+        return now >= self.until or (self.wake is not None and self.wake.is_set())
+
+
 class TaskRunner:
     """Runs the background tasks of one node. An exception never ends a task."""
 
-    def __init__(self, is_leader: Callable[[], bool] = lambda: True) -> None:
+    def __init__(
+        self, is_leader: Callable[[], bool] = lambda: True, clock: Clock = SYSTEM_CLOCK
+    ) -> None:
         self._is_leader = is_leader
+        self.clock = clock
         self.statuses: dict[str, TaskStatus] = {}
+        self._schedules: dict[asyncio.Task[None], _Pause | None] = {}
+        """The tasks that `running` started, and the pause of each one that is between runs."""
+        self._paused = asyncio.Event()
+        self._skip_debounce = asyncio.Event()
 
     @asynccontextmanager
     async def running(self, tasks: Iterable[Task]) -> AsyncIterator[None]:
         """Run the tasks until the block exits."""
-        started = [asyncio.create_task(self.run(task), name=task.name) for task in list(tasks)]
+        started = [asyncio.create_task(self._run(task), name=task.name) for task in list(tasks)]
+        for each in started:
+            self._schedules[each] = None
+            each.add_done_callback(self._forget)
         try:
             yield
         finally:
@@ -105,7 +123,20 @@ class TaskRunner:
             for task in tasks:
                 self.statuses.pop(task.name, None)
 
-    async def run(self, task: Task) -> None:
+    async def run_until_idle(self) -> None:
+        """Wait until no task is running, due or woken. Woken tasks run without their debounce."""
+        self._skip_debounce.set()
+        try:
+            while not all(
+                pause and not pause.has_ended(self.clock.monotonic())
+                for pause in self._schedules.values()
+            ):
+                self._paused.clear()
+                await self._paused.wait()
+        finally:
+            self._skip_debounce.clear()
+
+    async def _run(self, task: Task) -> None:
         """Run one task on its schedule until canceled."""
         status = self._status(task)
         while True:
@@ -115,12 +146,12 @@ class TaskRunner:
             except Exception as error:
                 _record_failure(status, error)
             _raise_if_canceled()
-            await asyncio.sleep(task.retry_delay_s(status.consecutive_failures))
+            await self._pause(task.retry_delay_s(status.consecutive_failures))
 
     async def run_once(self, task: Task) -> bool:
         """Run one step now and record the result. Returns whether it succeeded."""
         status = self._status(task)
-        status.running_since = time.time()
+        status.running_since = self.clock.timestamp()
         try:
             # Before Python 3.13, a failed TaskGroup leaves its parent task marked as canceled. In
             # this task, that would look like a shutdown, and end the schedule without a message.
@@ -134,7 +165,7 @@ class TaskRunner:
             status.running_since = None
         if status.consecutive_failures:
             structlog.get_logger().info("background task recovered", task=task.name)
-        status.last_success, status.consecutive_failures = time.time(), 0
+        status.last_success, status.consecutive_failures = self.clock.timestamp(), 0
         return True
 
     def _status(self, task: Task) -> TaskStatus:
@@ -143,7 +174,7 @@ class TaskRunner:
     async def _schedule(self, task: Task, status: TaskStatus) -> None:
         delay = (task.interval_s or 0.0) if task.initial_delay_s is None else task.initial_delay_s
         while True:
-            await _pause(task, delay)
+            await self._wait_until_due(task, delay)
             status.standby = task.leader_only and not self._is_leader()
             if status.standby:
                 # The run stays due, so that frequent elections cannot postpone it indefinitely.
@@ -152,12 +183,36 @@ class TaskRunner:
             elif not await self.run_once(task):
                 # `wake` may shorten the backoff, but must not turn a failure into a busy loop.
                 shortest = task.retry_delay_s(1)
-                await asyncio.sleep(shortest)
+                await self._pause(shortest)
                 delay = task.retry_delay_s(status.consecutive_failures) - shortest
             elif task.interval_s is None:
                 return
             else:
                 delay = task.interval_s
+
+    async def _wait_until_due(self, task: Task, seconds: float) -> None:
+        _raise_if_canceled()
+        await self._pause(seconds, task.wake)
+        if task.wake is not None and task.wake.is_set():
+            await self.clock.sleep(task.debounce_s, wake=self._skip_debounce)
+        if task.wait_until_ready is not None:
+            await task.wait_until_ready()
+        if task.wake is not None:
+            task.wake.clear()
+
+    async def _pause(self, seconds: float, wake: asyncio.Event | None = None) -> None:
+        current = asyncio.current_task()
+        assert current is not None
+        self._schedules[current] = _Pause(self.clock.monotonic() + seconds, wake)
+        self._paused.set()
+        try:
+            await self.clock.sleep(seconds, wake=wake)
+        finally:
+            self._schedules[current] = None
+
+    def _forget(self, schedule: asyncio.Task[None]) -> None:
+        del self._schedules[schedule]
+        self._paused.set()
 
 
 class BatchFailed(HubError):
@@ -239,21 +294,6 @@ async def for_each(
                 group.create_task(worker())
     except ExceptionGroup as errors:
         raise errors.exceptions[0] from None
-
-
-async def _pause(task: Task, seconds: float) -> None:
-    _raise_if_canceled()
-    if task.wake is None:
-        await asyncio.sleep(seconds)
-    else:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await task.wake.wait()
-            await asyncio.sleep(task.debounce_s)
-    if task.wait_until_ready is not None:
-        await task.wait_until_ready()
-    if task.wake is not None:
-        task.wake.clear()
 
 
 def _raise_if_canceled() -> None:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from datetime import datetime
 from functools import partial
 
 from cluster import Node
 from hexhub.backup import copied_tables
+from hexhub.clock import Clock
 from hexhub.errors import StateConflict
 from hexhub.storage import ownership
 from hexhub.storage.fence import Destination
@@ -46,8 +45,8 @@ class BackupOwnership:
     restored instead of the owner's.
     """
 
-    def __init__(self, node: Node, now: Callable[[], datetime]) -> None:
-        self.rule = Rule(node, "backups", now)
+    def __init__(self, node: Node, clock: Clock) -> None:
+        self.rule = Rule(node, "backups", clock)
         self.status = Status("unknown")
         """The result of the last check, for reporting."""
 

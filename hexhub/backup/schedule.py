@@ -91,7 +91,7 @@ class Schedule(ABC):
     def ownership(self, source: Source) -> BackupOwnership:
         """The guard of the destination, for the source's node."""
         if self._ownership is None or self._ownership.rule.node is not source.node:
-            self._ownership = BackupOwnership(source.node, source.now)
+            self._ownership = BackupOwnership(source.node, source.clock)
         return self._ownership
 
     async def read_ownership(self, source: Source) -> Status:

@@ -31,6 +31,7 @@ from hexhub.backup import (
     Manifest,
     secret as backup_secret,
 )
+from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
 from hexhub.errors import HubError, StateConflict
@@ -54,9 +55,13 @@ class Source:
     storage: Storage
     root: bytes
     fingerprint: str
-    now: Callable[[], datetime]
+    clock: Clock
     access: Callable[[], dict[str, str]]
     """Returns the current access settings, which a reload can change."""
+
+    def now(self) -> datetime:
+        """The current time."""
+        return self.clock.now()
 
     def require_member(self) -> None:
         """Raise StateConflict unless this node's tables are the cluster's."""

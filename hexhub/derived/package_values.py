@@ -92,14 +92,14 @@ class PerPackage(Generic[T]):
 
     def _run_slice(self) -> bool:
         """Work for one time slice. Returns whether all values are up to date."""
-        until = time.monotonic() + TIME_SLICE_S
+        until = time.perf_counter() + TIME_SLICE_S
         with self._store.view() as view:
             if not self._scanned:
                 for package in view.scan(Package, *self._prefix, after=self._read_to):
                     key = (package.repository, package.name)
                     self._put(view, key, package)
                     self._read_to = key
-                    if time.monotonic() >= until:
+                    if time.perf_counter() >= until:
                         return False
                 self._scanned = True
                 if self._saved is not None:
@@ -110,7 +110,7 @@ class PerPackage(Generic[T]):
             while self._stale:
                 key = next(iter(self._stale))
                 self._put(view, key, view.get(Package, *key))
-                if time.monotonic() >= until:
+                if time.perf_counter() >= until:
                     return not self._stale
         return True
 

@@ -21,8 +21,6 @@ TIME_SLICE_S = 0.002
 """Length of a time slice."""
 PAUSE_S = 0.03
 """Pause between the slices of a background scan. Several scans may run concurrently."""
-SETTLE_S = 1.0
-"""Much longer than the time between a change becoming visible and its notification."""
 
 
 async def rows(
@@ -36,11 +34,11 @@ async def rows(
     after: tuple[str, ...] | None = None
     while True:
         found: list[R] = []
-        until = time.monotonic() + TIME_SLICE_S
+        until = time.perf_counter() + TIME_SLICE_S
         with store.view() as view:
             for row in view.scan(record, after=after):
                 found.append(row)
-                if time.monotonic() >= until:
+                if time.perf_counter() >= until:
                     break
         if not found:
             return
@@ -62,7 +60,7 @@ async def collect_rows(
     fields = (*(table.indexes[index].attributes if index else ()), *table.key)
     found: list[R] = []
     while True:
-        until = time.monotonic() + TIME_SLICE_S
+        until = time.perf_counter() + TIME_SLICE_S
         with store.view() as view:
             rows = (
                 view.find(record, index, *prefix, after=after)
@@ -73,7 +71,7 @@ async def collect_rows(
                 found.append(row)
                 if len(found) == limit:
                     return found
-                if time.monotonic() >= until:
+                if time.perf_counter() >= until:
                     break
             else:
                 return found
@@ -93,7 +91,7 @@ async def read_in_thread(
     return await asyncio.to_thread(run)
 
 
-async def referenced_objects(store: Store, *, settle_s: float | None = None) -> set[bytes]:
+async def referenced_objects(store: Store, *, settle_s: float) -> set[bytes]:
     """Return a superset of the checksums of all objects referenced when this returns.
 
     A reference may move from a row that was not read yet to one that was: rows that changed during
@@ -117,7 +115,7 @@ async def referenced_objects(store: Store, *, settle_s: float | None = None) -> 
             async for found in rows(store, carrier):
                 for row in found:
                     keep.update(objects.checksums_of(row))
-        await asyncio.sleep(SETTLE_S if settle_s is None else settle_s)
+        await asyncio.sleep(settle_s)
     finally:
         end()
     with store.view() as view:

@@ -27,12 +27,12 @@ class NotLoaded(Exception):
 async def gather(items: Iterable[T], *, turn_s: float = TIME_SLICE_S) -> list[T]:
     """Collect an iterable. Each step must be short, and no view may stay open between steps."""
     found: list[T] = []
-    until = time.monotonic() + turn_s
+    until = time.perf_counter() + turn_s
     for item in items:
         found.append(item)
-        if time.monotonic() >= until:
+        if time.perf_counter() >= until:
             await asyncio.sleep(0)
-            until = time.monotonic() + turn_s
+            until = time.perf_counter() + turn_s
     return found
 
 
@@ -58,12 +58,12 @@ async def read(
     left = iter(items)
     found: list[V] = []
     while True:
-        until = time.monotonic() + turn_s
+        until = time.perf_counter() + turn_s
         try:
             with store.view() as view:
                 for item in left:
                     found.append(make(view, item))
-                    if time.monotonic() >= until:
+                    if time.perf_counter() >= until:
                         break
                 else:
                     return found

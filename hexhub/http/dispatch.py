@@ -93,7 +93,7 @@ class Dispatcher:
             self._metrics.in_flight -= 1
 
     async def _handle(self, request: BaseRequest, request_id: str) -> StreamResponse:
-        began = time.monotonic()
+        began = time.perf_counter()
         self._hub.store.notify_subscribers()
         stale_permissions.reset()
         call = Call(
@@ -195,7 +195,7 @@ class Dispatcher:
         return response
 
     def _record(self, call: Call, status: int, began: float, request_id: str) -> None:
-        seconds = time.monotonic() - began
+        seconds = time.perf_counter() - began
         method = call.request.method if call.request.method in METHODS else "other"
         self._metrics.observe(call.route.pattern, method, status, seconds)
         if tracing.is_recording():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -12,8 +11,8 @@ from typing import TYPE_CHECKING
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
+    from hexhub.hub import Hub
     from hexhub.metrics.request_stats import RequestStats
-    from hexhub.mirror.mirror import Mirror
 
 EVERY_S = 30.0
 SPAN_S = 3600.0
@@ -46,7 +45,7 @@ class Rates:
     hits: float | None
 
 
-def sample(tallies: RequestStats, mirror: Mirror | None) -> Sample:
+def sample(tallies: RequestStats, hub: Hub) -> Sample:
     """Read the counters accumulated since the node started."""
     requests = errors = seconds = 0.0
     for (_, _, status), times in tallies.sums.requests.items():
@@ -54,10 +53,10 @@ def sample(tallies: RequestStats, mirror: Mirror | None) -> Sample:
         requests += count
         errors += count if status >= 500 else 0
         seconds += times[-1]
-    answers = mirror.mirrored.answers if mirror is not None else {}
+    answers = hub.mirror.mirrored.answers if hub.mirror is not None else {}
     asked = sum(answers.values())
     hits = asked - answers.get("miss", 0)
-    return Sample(time.monotonic(), requests, errors, seconds, requests, asked, hits)
+    return Sample(hub.clock.monotonic(), requests, errors, seconds, requests, asked, hits)
 
 
 def rates_between(before: Sample, after: Sample) -> Rates:

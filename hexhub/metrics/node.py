@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter
 from collections.abc import Iterator
 from itertools import accumulate
@@ -64,14 +63,14 @@ class NodeCollector(Collector):
 
     async def refresh_totals(self) -> None:
         """Recompute expired table totals. If that is slow, the scrape uses the previous ones."""
-        old = time.monotonic() - self._summed_at > SUMS_GOOD_FOR_S
-        if self.hub is not None and old and (self._summing is None or self._summing.done()):
-            self._summing = asyncio.create_task(self._sum(self.hub))
+        hub, is_idle = self.hub, self._summing is None or self._summing.done()
+        if hub and is_idle and hub.clock.monotonic() - self._summed_at > SUMS_GOOD_FOR_S:
+            self._summing = asyncio.create_task(self._sum(hub))
         if self._summing is not None:
             await asyncio.wait((self._summing,), timeout=SUMS_WAIT_S)
 
     async def _sum(self, hub: Hub) -> None:
-        self._sums, self._summed_at = await _sums(hub), time.monotonic()
+        self._sums, self._summed_at = await _sums(hub), hub.clock.monotonic()
 
     async def close(self) -> None:
         """Cancel a running table scan. Call before the database is closed."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 
 from prometheus_client import Metric
@@ -27,7 +26,7 @@ def task_metrics(runner: TaskRunner) -> Iterator[Metric]:
     running = GaugeMetricFamily(
         "hexhub_task_running_seconds", "Duration of the current run; 0: idle.", labels=["task"]
     )
-    now = time.time()
+    now = runner.clock.timestamp()
     for name, status in runner.statuses.items():
         last_success.add_metric([name], status.last_success or 0)
         failures.add_metric([name], status.failures)

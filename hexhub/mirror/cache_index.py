@@ -19,6 +19,7 @@ import structlog
 from cachetools import LRUCache
 
 from cluster import Change, ClusterError, DiskFull, using_disk_reserve
+from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.operations import cached_files
 from hexhub.domain.operations.cached_files import RowChange
@@ -40,7 +41,8 @@ USE_EVERY = timedelta(hours=1)
 
 
 class CacheIndex:
-    def __init__(self, store: Store, upstream: str = PUBLIC) -> None:
+    def __init__(self, store: Store, clock: Clock, upstream: str = PUBLIC) -> None:
+        self._clock = clock
         self._store = store
         self._upstream = upstream
         self._waiting: dict[str, RowChange] = {}
@@ -237,10 +239,10 @@ class CacheIndex:
         failures = 0
         while (self._waiting or self._uses) and failures < ATTEMPTS_MAX:
             if len(self._waiting) < BATCH_MAX:
-                await asyncio.sleep(FLUSH_AFTER_S)  # a burst of misses shares one transaction
+                await self._clock.sleep(FLUSH_AFTER_S)  # a burst of misses shares one transaction
             if not await self._write_batch():
                 failures += 1
-                await asyncio.sleep(RETRY_DELAY_S)
+                await self._clock.sleep(RETRY_DELAY_S)
 
     async def flush(self) -> bool:
         """Write the row of every file served so far. Returns False on a cluster error."""

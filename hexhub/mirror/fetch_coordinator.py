@@ -18,6 +18,7 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, Member
+from hexhub.clock import Clock
 from hexhub.errors import HubError, NotFound
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage.stream_pool import StreamPool
@@ -28,9 +29,6 @@ if TYPE_CHECKING:
 
 SERVICE = "mirror"
 WAIT_S = 10.0
-REUSED_WAIT_S = 1.0
-"""An idle stream to a replaced host hangs. After this time, the request is repeated on a new
-stream, where it joins the member's running fetch."""
 ACTIVE_S = 2.0
 """A member that replied within this time is only busy, and repeated requests would add load."""
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
@@ -79,12 +77,14 @@ class FetchCoordinator:
         me: str,
         members: Callable[[], Sequence[Member]],
         get: Get,
+        clock: Clock,
         upstream: str = PUBLIC,
     ) -> None:
         self._streams = streams
         self._me = me
         self._members = members
         self._get = get
+        self._clock = clock
         self._service = SERVICE if upstream == PUBLIC else f"{SERVICE}/{upstream}"
         self._pool = StreamPool(streams, self._service)
         self._replied_at: dict[str, float] = {}
@@ -107,15 +107,14 @@ class FetchCoordinator:
                 raise ConnectionResetError  # 0.3.0 closes each stream after one reply
             return _answer.decode(frame)
 
-        loop = asyncio.get_running_loop()
-        is_active = loop.time() - self._replied_at.get(member, -math.inf) < ACTIVE_S
-        reused_wait_s = None if is_active else REUSED_WAIT_S
+        is_active = self._clock.monotonic() - self._replied_at.get(member, -math.inf) < ACTIVE_S
+        reused_wait_s = None if is_active else self._clock.timings.reused_stream_s
         try:
             async with asyncio.timeout(WAIT_S):
                 answer = await self._pool.run_exchange(member, exchange, reused_wait_s)
         except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
             return None
-        self._replied_at[member] = loop.time()
+        self._replied_at[member] = self._clock.monotonic()
         if answer.missing:
             raise NotFound
         return answer.vouched

@@ -19,6 +19,7 @@ from typing import Any, Literal, TypeAlias, TypeVar
 import structlog
 from cachetools import LRUCache
 
+from hexhub.clock import Clock
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
 from hexhub.formats.checksum import sha256
 from hexhub.mirror.cache_index import CacheIndex
@@ -53,7 +54,6 @@ PEER_LIST_WAIT_S = 8.0
 FAILED_FOR = timedelta(seconds=5)
 """How long a failure is cached."""
 STORE_CONCURRENCY = 2
-STORE_DELAY_S = 0.01
 PEER_STORE_CONCURRENCY = 16
 """A peer waits for the storage write, so that write is neither delayed nor queued behind others."""
 PENDING_STORES_MAX = 100
@@ -107,13 +107,14 @@ class FileCache:
         copies: CacheIndex,
         storage: Storage,
         small: SmallBlobs,
-        now: Callable[[], datetime],
+        clock: Clock,
     ) -> None:
         self._upstream = upstream
         self._copies = copies
         self._storage = storage
         self._small = small
-        self.now = now
+        self.now = clock.now
+        self._timings = clock.timings
         self._fetches: dict[str, tuple[asyncio.Future[CachedFile], float]] = {}
         """The running fetches by path, and when they began."""
         self._tasks: set[asyncio.Task[Any]] = set()
@@ -126,7 +127,7 @@ class FileCache:
         self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
-        self._rejected = RejectedLists(copies, now)
+        self._rejected = RejectedLists(copies, clock.now)
         self._storing = asyncio.Semaphore(STORE_CONCURRENCY)
         self._storing_for_peers = asyncio.Semaphore(PEER_STORE_CONCURRENCY)
         self.landing = 0
@@ -543,7 +544,7 @@ class FileCache:
             self._copies.begin_store(row)
             settle(row)
         try:
-            await self._store(fetched, STORE_DELAY_S if early else 0.0)
+            await self._store(fetched, self._timings.mirror_store_delay_s if early else 0.0)
         except BaseException:
             self._copies.end_store(row)
             raise

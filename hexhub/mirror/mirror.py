@@ -15,6 +15,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, TypeVar
 
 from cluster import Change, Record
+from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.operations import cached_files
 from hexhub.domain.rules import upstream_names
@@ -66,19 +67,19 @@ class Mirror:
         storage: Storage,
         small: SmallBlobs,
         public_key: RSAPublicKey,
-        now: Callable[[], datetime],
+        clock: Clock,
         *,
         active_rules: ActiveRules,
     ) -> None:
         self.upstream = upstream
         self.is_public = upstream.name == PUBLIC
-        self.copies = CacheIndex(store, upstream.name)
-        self.mirrored = FileCache(upstream, self.copies, storage, small, now)
+        self.copies = CacheIndex(store, clock, upstream.name)
+        self.mirrored = FileCache(upstream, self.copies, storage, small, clock)
         self.verified = VerifiedFiles(self.copies, self.mirrored, storage, small, public_key)
         self.licenses = UpstreamLicenses(upstream, self.verified, active_rules, self.document)
         self.poller = ListPoller(upstream, self.verified)
         self.refresher = PackageRefresher(self.verified, self.poller, self.require_public_name)
-        self.now = now
+        self.now = clock.now
         self.active_rules = active_rules
         self.quota = 0
         """Bytes of cached tarballs and documentation; 0 for no limit."""

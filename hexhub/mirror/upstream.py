@@ -15,7 +15,6 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractContextManager, AsyncExitStack
 from dataclasses import dataclass, field
-from datetime import datetime
 from pathlib import Path
 from typing import Literal, TypeAlias, TypeVar, get_args
 
@@ -30,6 +29,7 @@ from aiohttp import (
 from yarl import URL
 
 from hexhub import outbound
+from hexhub.clock import Clock
 from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
 from hexhub.mirror.circuit import Circuit
 from hexhub.mirror.connection_slots import ConnectionSlots
@@ -51,8 +51,6 @@ PROBE_TIMEOUT_S = 4.0
 PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "installs/hex.csv"}
 DELAY_MAX_S = 30.0
 REDIRECTS_MAX = 3
-SLOW_MIN_S = 0.5
-"""A response within this time is never slow, however short `wait_s` is."""
 PIECE = 256 * 1024
 SMALL = 256 * 1024
 """Bodies up to this many bytes are verified in memory instead of being spooled."""
@@ -148,9 +146,8 @@ class _Failed(Exception):
 
 
 class Upstream:
-    def __init__(
-        self, settings: UpstreamSettings, spool: Spool, now: Callable[[], datetime]
-    ) -> None:
+    def __init__(self, settings: UpstreamSettings, spool: Spool, clock: Clock) -> None:
+        now, self._clock = clock.now, clock
         self.settings = settings
         self.circuits: dict[Site, Circuit] = {site: Circuit(now) for site in get_args(Site)}
         """One per site, so that the API's rate limit cannot stop downloads."""
@@ -194,7 +191,7 @@ class Upstream:
 
     def measure(self, site: Site, path: str) -> AbstractContextManager[Callable[[], None]]:
         """Time a request for `is_slow`. Call the yielded function when it has a response."""
-        threshold_s = max(self.settings.wait_s / 2, SLOW_MIN_S)
+        threshold_s = max(self.settings.wait_s / 2, self._clock.timings.slow_upstream_min_s)
         return self._latencies[site].measure(threshold_s, is_list=_is_list(site, path))
 
     async def fetch(
@@ -221,7 +218,7 @@ class Upstream:
         headers = {"Accept": accept} if accept else {}
         if etag is not None:
             headers["If-None-Match"] = etag
-        began = time.monotonic()
+        began = time.perf_counter()
         circuit = self._circuit(site, path)
         attempt = 0
         while True:
@@ -232,7 +229,7 @@ class Upstream:
                     return await self._consume(fetched, take) if fetched else None
             except _Failed as failed:
                 self.results["failed"] += 1
-                pause = self._pause(attempt, failed, time.monotonic() - began)
+                pause = self._pause(attempt, failed, time.perf_counter() - began)
                 if pause is None:
                     if failed.connecting or failed.after_s is not None:
                         circuit.open(str(failed), failed.after_s)
@@ -241,7 +238,7 @@ class Upstream:
                         circuit.retry_after_s(failed.after_s or self.settings.retry_delay_s),
                     ) from None
             attempt += 1
-            await asyncio.sleep(pause)
+            await self._clock.sleep(pause)
 
     def _circuit(self, site: Site, path: str) -> Circuit:
         return self.list_circuit if _is_list(site, path) else self.circuits[site]

@@ -78,7 +78,7 @@ async def _run_check(
     take: Callable[[Fetched], Awaitable[str]],
 ) -> CheckResult:
     address = f"{mirror.upstream.settings.urls[site]}/{path}"
-    began, size = time.monotonic(), 0
+    began, size = time.perf_counter(), 0
 
     async def sized(fetched: Fetched) -> str:
         nonlocal size
@@ -103,7 +103,7 @@ async def _run_check(
         said = f"invalid response: {error}"
     except HubError as error:
         said = str(error)
-    return CheckResult(what, address, outcome, said, time.monotonic() - began, size)
+    return CheckResult(what, address, outcome, said, time.perf_counter() - began, size)
 
 
 def _signed(mirror: Mirror) -> str:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
-from datetime import datetime
 from functools import partial
 
 import structlog
@@ -18,6 +16,7 @@ from cluster.discovery import Discovery
 from hexhub import __version__
 from hexhub.backup import copied_tables
 from hexhub.backup.restore import is_interrupted
+from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.invalidation import Memo, TopicCounters
@@ -48,7 +47,6 @@ from hexhub.hub import (
     Registry,
     Sandbox,
     Search,
-    utc_now,
 )
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
@@ -109,7 +107,6 @@ from hexhub.tasks.usage_counters import UsageCounters
 from hexhub.telemetry import tracing
 
 FORMED_EVERY_S = 0.2
-LAST_FLUSH_S = 3.0
 UNPACKING_THREADS = 2
 
 
@@ -160,7 +157,7 @@ class _Files:
 async def open_hub(
     config: Config,
     *,
-    now: Callable[[], datetime] = utc_now,
+    clock: Clock = SYSTEM_CLOCK,
     wait: Callable[[Node], Awaitable[None]] | None = None,
     linked: bool = False,
     reloading: SettingsReloader | None = None,
@@ -170,6 +167,7 @@ async def open_hub(
     With `linked`, the node accepts connections from other members. If the database is not
     initialized, `wait` is called and must return once the cluster has formed.
     """
+    now = clock.now
     async with AsyncExitStack() as stack:
         if is_interrupted(config.data_dir):
             raise CannotStart(
@@ -191,17 +189,17 @@ async def open_hub(
         stack.callback(passwords.close)
         earlier_departure.record(node)
         await copied_tables.replicate(node, now())
-        files = await _open_files(stack, config, node)
-        ownership = storage_ownership.enforce(config, node, files.storage, now)
+        files = await _open_files(stack, config, node, clock)
+        ownership = storage_ownership.enforce(config, node, files.storage, clock)
         migration = await stack.enter_async_context(
-            storage_sharing.enforce(config, node, files.storage, files.spool, now)
+            storage_sharing.enforce(config, node, files.storage, files.spool, clock)
         )
         docs_search = _open_docs_search(stack, config, store, releases, files.unpacked)
-        rendering = Renderer()
+        rendering = Renderer(clock.timings)
         stack.push_async_callback(rendering.close)
         secrets = SecretScanner()
         stack.push_async_callback(secrets.close)
-        inspection = TarballInspector()
+        inspection = TarballInspector(clock)
         stack.push_async_callback(inspection.close)
         issuers = open_issuers(config, now)
         stack.push_async_callback(issuers.close)
@@ -218,6 +216,7 @@ async def open_hub(
             spool=files.spool,
             active_rules=active_rules,
             topics=topics,
+            clock=clock,
         )
         mirror_settings, mirror, upstreams = open_mirrors(stack, config, services, sealing_key)
         hashing_key = await keyring.open_hashing_key(store, root)
@@ -228,7 +227,7 @@ async def open_hub(
             mirror_settings,
             folder=config.data_dir / "sources",
             marker=sealed.derive_key(hashing_key, "source requests").hex()[:16],
-            now=now,
+            clock=clock,
         )
         stack.push_async_callback(sources.close)
         hub = Hub(
@@ -257,7 +256,7 @@ async def open_hub(
                 unpacked=files.unpacked,
                 git=GitRemotes(files.unpacked),
                 unpacking=files.unpacking,
-                collector=GarbageCollector(node, files.storage, ownership),
+                collector=GarbageCollector(node, files.storage, ownership, clock.timings),
                 integrity=StorageIntegrity(
                     node, files.storage, partial(refetch, upstreams, sources), now
                 ),
@@ -276,9 +275,9 @@ async def open_hub(
             mirror=mirror,
             upstreams=upstreams,
             sources=sources,
-            jobs=Jobs(store, config.node_name, now),
-            backups=backup_schedule(config),
-            backlogs=Backlogs(node, _backfill(config, files.storage, store)),
+            jobs=Jobs(store, config.node_name, clock),
+            backups=backup_schedule(config, clock),
+            backlogs=Backlogs(node, _backfill(config, files.storage, store, clock), clock.timings),
             clocks=ClockSkew(node.streams, config.node_name, node.members, now)
             if node.clustered
             else None,
@@ -307,7 +306,7 @@ async def open_hub(
             first_run_token=first_run_tokens.issue(hashing_key, node.status().cluster, now()),
             find_peer=peers.resolve,
             reopen=node.reopen_requested,
-            now=now,
+            clock=clock,
         )
         await _start_services(stack, config, hub)
         if reloading is not None:
@@ -338,9 +337,9 @@ async def _open_tables(
     return _Tables(node, node.store, root, RegistryKey(node.store, root, key))
 
 
-async def _open_files(stack: AsyncExitStack, config: Config, node: Node) -> _Files:
+async def _open_files(stack: AsyncExitStack, config: Config, node: Node, clock: Clock) -> _Files:
     spool = Spool(config.data_dir / "spool")
-    storage = await open_member_storage(config, node, spool)
+    storage = await open_member_storage(config, node, spool, clock)
     stack.push_async_callback(storage.close)
     unpacking = ThreadPoolExecutor(UNPACKING_THREADS, "unpacking")
     stack.callback(unpacking.shutdown)
@@ -359,11 +358,11 @@ def _open_docs_search(
     return docs_search
 
 
-def _backfill(config: Config, storage: Storage, store: Store) -> Backfill | None:
+def _backfill(config: Config, storage: Storage, store: Store, clock: Clock) -> Backfill | None:
     if isinstance(storage, PeerStorage) or (
         isinstance(storage, ReplicaBucketStorage) and config.replica_objects == "all"
     ):
-        return create_backfill(storage, store)
+        return create_backfill(storage, store, clock)
     return None
 
 
@@ -461,7 +460,7 @@ async def _first_administrator(config: Config, hub: Hub) -> None:
 async def _last_flush(hub: Hub) -> None:
     """Flush usage counters with a timeout: the last node to stop has no quorum."""
     with suppress(TimeoutError):
-        async with asyncio.timeout(LAST_FLUSH_S):
+        async with asyncio.timeout(hub.timings.last_flush_s):
             await hub.counters.flush()
 
 
@@ -488,8 +487,6 @@ def public_site(
     """Build the public HTTP server. `use_cache` enables the response cache."""
     routes = router(metrics, config.docs_host)
     if use_cache:
-        # Called for every response, and `time.time` is ten times faster than a datetime.
-        now = time.time if hub.now is utc_now else lambda: hub.now().timestamp()
         cache = CacheLookup(
             ResponseCache(hub.topics.counters),
             CurrentAddressFilter(hub.limits, hub.topics.counters),
@@ -499,7 +496,7 @@ def public_site(
             config.docs_host,
             lease_valid=hub.node.lease_valid,
             is_tracing=tracing.is_recording,
-            now=now,
+            now=hub.clock.timestamp,
         )
         server = HttpServer(Dispatcher(hub, routes, metrics, log, cache), cache)
     else:

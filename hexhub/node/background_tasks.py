@@ -43,15 +43,16 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub.counters.task()
     yield download_totals.task(store, now)
     yield audit_chain.task(store)
-    yield from table_integrity.tasks(hub.node, hub.reopen)
+    yield from table_integrity.tasks(hub.node, hub.reopen, hub.clock)
     yield Eraser(
         store,
         hub.storage,
         hub.files.unpacked,
+        clock=hub.clock,
         path=config.data_dir / saved_lists.FOLDER / "erased",
         cluster_id=lambda: hub.node.status().cluster,
     ).task()
-    yield cache_cleanup.task(store, hub.files.small_blobs, hub.files.git)
+    yield cache_cleanup.task(store, hub.timings, hub.files.small_blobs, hub.files.git)
     yield Task(
         "memory_release", partial(asyncio.to_thread, allocator.release_free_memory), RELEASE_EVERY_S
     )
@@ -65,7 +66,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield sso_rechecks.task(store, hub.auth.sso, hub.keys.root, now)
     yield sso_group_roles.task(store, now)
     yield hub.auth.sso.failures.task(hub.node)
-    yield from ProjectChecks(hub.node, lambda: hub.lock_check, now).tasks()
+    yield from ProjectChecks(hub.node, lambda: hub.lock_check, hub.clock).tasks()
     yield missing_administrators.task(store, config.admin_email, now)
     webhooks = _hook_sender(hub, config)
     yield webhooks.task()
@@ -94,7 +95,7 @@ def _hook_sender(hub: Hub, config: Config) -> WebhookSender:
         hub.node,
         hub.url,
         hub.keys.sealing_key,
-        hub.now,
+        hub.clock,
         f"HexHub/{__version__} (webhooks)",
         hosts=config.hook_hosts,
         offline=config.offline,

@@ -17,6 +17,7 @@ from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.backup.replacement import has_replaced_data
 from hexhub.backup.schedule import Schedule
+from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.config import Config
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
@@ -51,11 +52,13 @@ VERSIONS = (
 )
 
 
-async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStorage:
+async def open_storage(
+    config: Config, clock: Clock = SYSTEM_CLOCK
+) -> LocalStorage | S3Storage | HybridStorage:
     """Open the backend selected by STORAGE_TYPE. Raises CannotStart for a misconfigured bucket."""
     if config.storage_type == "local":
         return await _open_local(config)
-    bucket = await open_bucket(config)
+    bucket = await open_bucket(config, clock)
     if config.storage_type == "s3":
         return bucket
     local = await _open_local(config)
@@ -69,9 +72,9 @@ def _cache_spool(config: Config) -> Spool:
     return Spool(config.data_dir / "spool-cache")
 
 
-async def open_bucket(config: Config) -> MemberBucket:
+async def open_bucket(config: Config, clock: Clock) -> MemberBucket:
     """Open the bucket and test its permissions. Raises CannotStart if it is misconfigured."""
-    bucket = await MemberBucket.connect(bucket_of(config))
+    bucket = await MemberBucket.connect(bucket_of(config), clock)
     bucket.redirects = config.s3_redirect
     try:
         await bucket.check()
@@ -162,29 +165,31 @@ def _bucket(config: Config, name: str, prefix: str) -> Bucket:
     )
 
 
-async def open_member_storage(config: Config, node: Node, spool: Spool) -> Storage:
+async def open_member_storage(config: Config, node: Node, spool: Spool, clock: Clock) -> Storage:
     """Open the storage of a running node, with peer replication and the replica cache."""
     cache_folder = config.data_dir / replica_cache.DIRECTORY
     storage: Storage
     if config.storage_type != "local" and node.replica:
-        bucket, cache = await open_bucket(config), await _open_replica_cache(cache_folder)
+        bucket = await open_bucket(config, clock)
+        cache = await _open_replica_cache(cache_folder, clock)
         storage = ReplicaBucketStorage(
-            bucket, cache, _cache_spool(config), lambda: node.replica, _reserve(config, node)
+            bucket, cache, _cache_spool(config), lambda: node.replica, _reserve(config, node, clock)
         )
     else:
         if config.storage_type == "hybrid" and _cluster_uses_disks(node):
             # Moves the cache to a subdirectory; see `_open_local`.
             (config.storage_path / MARKERS).mkdir(parents=True, exist_ok=True)
-        storage = adapt(await open_storage(config))
+        storage = adapt(await open_storage(config, clock))
         if isinstance(storage, HybridStorage):
-            storage.reserve = _reserve(config, node)
+            storage.reserve = _reserve(config, node, clock)
     if isinstance(storage, S3Storage | HybridStorage):
         shared = storage.bucket if isinstance(storage, HybridStorage) else storage
         shared.may_sweep = partial(_may_sweep_bucket, node)
         return storage
     if not node.clustered or not isinstance(storage, LocalStorage):
         return storage
-    return member_disk(config, node, spool, storage, await _open_replica_cache(cache_folder))
+    cache = await _open_replica_cache(cache_folder, clock)
+    return member_disk(config, node, spool, storage, cache, clock)
 
 
 def _cluster_uses_disks(node: Node) -> bool:
@@ -198,7 +203,7 @@ def _cluster_uses_disks(node: Node) -> bool:
 
 
 def member_disk(
-    config: Config, node: Node, spool: Spool, local: LocalStorage, cache: ReplicaCache
+    config: Config, node: Node, spool: Spool, local: LocalStorage, cache: ReplicaCache, clock: Clock
 ) -> MemberDisk:
     """Replicate a local storage between the members."""
     return MemberDisk(
@@ -210,16 +215,17 @@ def member_disk(
         cache=cache,
         hold_all=config.replica_objects == "all",
         is_cut_off=lambda: node.cut_off,
-        reserve=_reserve(config, node),
+        reserve=_reserve(config, node, clock),
+        clock=clock,
     )
 
 
-def _reserve(config: Config, node: Node) -> DiskReserve:
-    return DiskReserve(config.data_dir, node.settings.disk_reserve)
+def _reserve(config: Config, node: Node, clock: Clock) -> DiskReserve:
+    return DiskReserve(config.data_dir, node.settings.disk_reserve, clock)
 
 
-async def _open_replica_cache(folder: Path) -> ReplicaCache:
-    cache = ReplicaCache(folder)
+async def _open_replica_cache(folder: Path, clock: Clock) -> ReplicaCache:
+    cache = ReplicaCache(folder, clock)
     await cache.load()
     return cache
 
@@ -231,7 +237,9 @@ def _may_sweep_bucket(node: Node, applied: int) -> bool:
     )
 
 
-def create_backfill(storage: PeerStorage | ReplicaBucketStorage, store: Store) -> Backfill:
+def create_backfill(
+    storage: PeerStorage | ReplicaBucketStorage, store: Store, clock: Clock
+) -> Backfill:
     """Create the backfill that fetches missing objects from peers or the bucket."""
     return Backfill(
         storage,
@@ -239,6 +247,7 @@ def create_backfill(storage: PeerStorage | ReplicaBucketStorage, store: Store) -
         objects.REFERENCING_TABLES,
         objects.checksums_of,
         partial(table_scans.referenced_objects, settle_s=0),
+        clock,
     )
 
 
@@ -294,7 +303,7 @@ def create_image_proxy(config: Config, now: Callable[[], datetime]) -> ImageProx
     )
 
 
-def backup_schedule(config: Config) -> Schedule | None:
+def backup_schedule(config: Config, clock: Clock) -> Schedule | None:
     """Build the settings of scheduled backups, or None without a backup directory."""
     if config.backup_dir is None:
         return None
@@ -303,6 +312,7 @@ def backup_schedule(config: Config) -> Schedule | None:
         return BucketSchedule(
             bucket=backup_bucket_of(config, config.backup_dir),
             scratch=config.data_dir / "spool-backup",
+            clock=clock,
             every=config.backup_every,
             keep=config.backup_keep,
             passphrase=passphrase,

@@ -11,6 +11,7 @@ import structlog
 
 from cluster import Node, Record
 from hexhub import __version__
+from hexhub.clock import Clock
 from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.change_counters import UPSTREAM_LISTS
@@ -41,27 +42,33 @@ class MirrorServices:
     spool: Spool
     active_rules: ActiveRules
     topics: TopicCounters
+    clock: Clock
 
     def open_upstream(self, settings: UpstreamSettings) -> Upstream:
         """Create an upstream's HTTP client."""
-        return Upstream(settings, self.spool, self.active_rules.now)
+        return Upstream(settings, self.spool, self.clock)
 
     def open_mirror(self, settings: UpstreamSettings, public_key: RSAPublicKey) -> Mirror:
         """Create a mirror without sending a request, with fetch deduplication in a cluster."""
-        node, now = self.node, self.active_rules.now
+        node = self.node
         mirror = Mirror(
             self.open_upstream(settings),
             node.store,
             self.storage,
             self.small_blobs,
             public_key,
-            now,
+            self.clock,
             active_rules=self.active_rules,
         )
         mirror.copies.on_change = self.topics.file_changed
         if node.clustered:
             mirror.mirrored.coordinator = FetchCoordinator(
-                node.streams, node.settings.name, node.members, mirror.fetch_for_peer, settings.name
+                node.streams,
+                node.settings.name,
+                node.members,
+                mirror.fetch_for_peer,
+                self.clock,
+                settings.name,
             )
         return mirror
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import msgspec
 from aiohttp.web import BaseRequest, Response
 
+from hexhub.clock import utc_now
 from hexhub.http import client_workarounds, responses, routes
-from hexhub.hub import utc_now
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.sites.shared import cluster_members
 

@@ -391,7 +391,7 @@ def _check_port(config: Config) -> None:
 async def _run_until_stopped(frontend: Frontend, hub: Hub, stop: asyncio.Event) -> None:
     loop = asyncio.get_running_loop()
     ends = [loop.create_task(event.wait()) for event in (stop, hub.reopen)]
-    history = frontend.metrics.history.task(partial(sample, frontend.metrics.tallies, hub.mirror))
+    history = frontend.metrics.history.task(partial(sample, frontend.metrics.tallies, hub))
     tasks = [*background_tasks.configured(hub, frontend.config), *frontend.tasks(), history]
     frontend.metrics.node.backups = hub.backups
     async with hub.tasks.running(tasks):

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from datetime import datetime
 from itertools import islice
 
 from cluster import Node, markers
 from hexhub.backup.copied_tables import is_copy
+from hexhub.clock import Clock
 from hexhub.config import Config
 from hexhub.domain.core import objects
 from hexhub.local.mounts import mount_point
@@ -44,10 +43,10 @@ class _Tenant:
             markers.write(self._node.settings.directory, PREDECESSOR, cluster)
 
 
-def enforce(config: Config, node: Node, storage: Storage, now: Callable[[], datetime]) -> Ownership:
+def enforce(config: Config, node: Node, storage: Storage, clock: Clock) -> Ownership:
     """Install the ownership policy that guards writes and deletions in `storage`, and return it."""
     backend = backend_of(storage)
-    rule = Rule(node, "storage", now)
+    rule = Rule(node, "storage", clock)
     ownership = Ownership(backend, rule, _Tenant(node), private=is_private(config))
     backend.guard.policy = ownership
     return ownership

@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import shutil
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from datetime import datetime
 
 import msgspec
 
 from cluster import Node
+from hexhub.clock import Clock
 from hexhub.config import Config
 from hexhub.node import components, storage_ownership
 from hexhub.storage import Storage, s3_client
@@ -31,7 +31,7 @@ SECOND_CACHE = "migration-cache"
 
 @asynccontextmanager
 async def enforce(
-    config: Config, node: Node, storage: Storage, spool: Spool, now: Callable[[], datetime]
+    config: Config, node: Node, storage: Storage, spool: Spool, clock: Clock
 ) -> AsyncIterator[StorageMigration | None]:
     """Compare the storage with the other members' before first use. None without a cluster port."""
     primary = storage.bucket if isinstance(storage, HybridStorage) else storage
@@ -42,22 +42,22 @@ async def enforce(
     async def open_second() -> Backend:
         if config.storage_type == "local":
             await asyncio.to_thread(s3_client.preload)
-            second: Backend = await components.open_bucket(config)
+            second: Backend = await components.open_bucket(config, clock)
             as_primary = replace(config, storage_type="s3")
         else:
-            second = await _open_second_disk(config, node, spool)
+            second = await _open_second_disk(config, node, spool, clock)
             as_primary = replace(config, storage_type="local")
-        storage_ownership.enforce(as_primary, node, second, now)
+        storage_ownership.enforce(as_primary, node, second, clock)
         return second
 
     pair = StoragePair(primary, open_second, spool, _bucket_digest(config))
     try:
-        sharing = StorageSharing(node, pair)
+        sharing = StorageSharing(node, pair, clock)
         if _caches_in_storage_path(config, storage):
             assert isinstance(storage, HybridStorage)
             storage.may_evict = lambda: not sharing.uses_second()
         await sharing.check()
-        yield StorageMigration(node, sharing)
+        yield StorageMigration(node, sharing, clock.timings)
     finally:
         await pair.close()
         await asyncio.to_thread(shutil.rmtree, config.data_dir / SECOND_CACHE, ignore_errors=True)
@@ -72,13 +72,13 @@ def _caches_in_storage_path(config: Config, storage: Storage) -> bool:
     )
 
 
-async def _open_second_disk(config: Config, node: Node, spool: Spool) -> MemberDisk:
+async def _open_second_disk(config: Config, node: Node, spool: Spool, clock: Clock) -> MemberDisk:
     # The cache of hybrid storage owns the journals.
     journals = config.data_dir / components.JOURNALS if config.storage_type == "s3" else None
     local = await asyncio.to_thread(LocalStorage, config.storage_path, journals=journals)
-    cache = await asyncio.to_thread(ReplicaCache, config.data_dir / SECOND_CACHE)
+    cache = await asyncio.to_thread(ReplicaCache, config.data_dir / SECOND_CACHE, clock)
     return components.member_disk(
-        replace(config, replica_objects="cache"), node, spool, local, cache
+        replace(config, replica_objects="cache"), node, spool, local, cache, clock
     )
 
 

@@ -41,10 +41,15 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         yield migration.sharing.task()
         yield from migration.tasks()
     cache_size = config.replica_cache_size if config.replica_objects == "cache" else None
-    yield from replica_objects.tasks(hub.node, hub.storage, cache_size)
+    yield from replica_objects.tasks(hub.node, hub.storage, cache_size, hub.timings)
     if replica_cache_of(hub.storage) is None:
         folder = config.data_dir / replica_cache.DIRECTORY
         cleanup = partial(
-            replica_objects.remove_former_cache, hub.node, hub.storage, hub.files.spool, folder
+            replica_objects.remove_former_cache,
+            hub.node,
+            hub.storage,
+            hub.files.spool,
+            folder,
+            hub.clock,
         )
         yield Task("replica_cleanup", cleanup, None, retry_s=SCAN_RETRY_S)

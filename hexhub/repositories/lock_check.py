@@ -31,6 +31,7 @@ from hexhub.formats.lockfile import LockedRelease
 from hexhub.formats.registry_values import RegistryPackage, RegistryRelease
 from hexhub.mirror.release_status import State
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
+from hexhub.timings import Timings
 
 if TYPE_CHECKING:
     from cluster import Store, View
@@ -38,8 +39,6 @@ if TYPE_CHECKING:
     from hexhub.mirror.named_upstreams import NamedUpstreams
 
 CONCURRENCY = 16
-UPSTREAM_DEADLINE_S = 40.0
-"""Time for all upstream requests of one check; below the usual timeout of a load balancer."""
 UPGRADES_CACHED_MAX = 32
 CACHED_MAX = 3000
 NO_RULES = RuleSet(())
@@ -67,7 +66,10 @@ class RegistryFacts:
 class LockCheck:
     """Serves one request or one pass over many lock files, and caches its registry data."""
 
-    def __init__(self, store: Store, rules: ActiveRules, upstreams: NamedUpstreams) -> None:
+    def __init__(
+        self, store: Store, rules: ActiveRules, upstreams: NamedUpstreams, timings: Timings
+    ) -> None:
+        self._timings = timings
         self._store = store
         self._rules = rules
         self._upstreams = upstreams
@@ -248,7 +250,7 @@ class LockCheck:
         )
         pending = (remote[i] for i in sorted(range(len(remote)), key=cold.__getitem__))
         with suppress(TimeoutError):
-            async with asyncio.timeout(UPSTREAM_DEADLINE_S):
+            async with asyncio.timeout(self._timings.lock_check_s):
                 await asyncio.gather(*(load(pending) for _ in range(CONCURRENCY)))
         for each in remote:  # cached evidence also applies after a failure or the deadline
             if found[each].not_checked:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
 
@@ -11,6 +10,7 @@ import msgspec
 import structlog
 
 from cluster import Change, ClusterError, Record, Store
+from hexhub.clock import Clock
 from hexhub.errors import HubError, StorageFull
 from hexhub.storage.backends import fetches_on_demand
 from hexhub.storage.peers import PeerStorage
@@ -22,8 +22,6 @@ SETTLE_S = 0.5
 CONCURRENCY = 4
 """Concurrent batches: some are transferred while others are written."""
 BATCH = 64
-RETRY_S = 2.0
-RETRY_MAX_S = 60.0
 FULL_SCAN_INTERVAL_S = 600.0
 """Interval of the full comparison, which detects objects that were lost locally."""
 BARRIER_S = 1.0
@@ -60,7 +58,9 @@ class Backfill:
         carriers: tuple[type[Record], ...],
         of: Callable[[Record | None], tuple[bytes, ...]],
         pointed_to: Callable[[Store], Awaitable[Iterable[bytes]]],
+        clock: Clock,
     ) -> None:
+        self._clock = clock
         self._storage = storage
         self._store = store
         self._carriers = carriers
@@ -74,7 +74,7 @@ class Backfill:
         self._complete_index = 0
         self._left = 0
         self._disk_full: StorageFull | None = None
-        self._retry_s = RETRY_S
+        self._retry_s = clock.timings.backfill_retry_s
         self._compare_at = 0.0
         store.subscribe(self._changed)
 
@@ -141,7 +141,7 @@ class Backfill:
         return Task(
             "storage_backfill",
             self._step,
-            RETRY_S,
+            self._clock.timings.backfill_retry_s,
             initial_delay_s=0,
             wake=self._queue.wake,
             debounce_s=SETTLE_S,
@@ -161,7 +161,7 @@ class Backfill:
             for checksum in await self._fetch():  # a pending promotion requests them again
                 queue.discard(checksum)
             return
-        scan = self._scan_due or time.monotonic() >= self._compare_at
+        scan = self._scan_due or self._clock.monotonic() >= self._compare_at
         if not (scan or self._disk_full or queue.unchecked or len(queue.wanted) != self._left):
             return
         # A partial run must not postpone the full comparison, or a busy hub would never run one.
@@ -176,9 +176,11 @@ class Backfill:
         if not left:  # objects that were queued meanwhile belong to later entries
             self._mark_complete(index)
         stalled = left and left >= len(requested)
-        self._retry_s = min(self._retry_s * 2, RETRY_MAX_S) if stalled else RETRY_S
+        timings = self._clock.timings
+        longer_s = min(self._retry_s * 2, timings.backfill_retry_max_s)
+        self._retry_s = longer_s if stalled else timings.backfill_retry_s
         self._compare_at = min(
-            due_at, time.monotonic() + (self._retry_s if left else FULL_SCAN_INTERVAL_S)
+            due_at, self._clock.monotonic() + (self._retry_s if left else FULL_SCAN_INTERVAL_S)
         )
 
     async def _scan(self) -> None:

@@ -10,12 +10,12 @@ import msgspec
 
 from cluster import ClusterError, Node
 from hexhub.storage.backfill import Backfill, Backlog
+from hexhub.timings import Timings
 
 if TYPE_CHECKING:
     from cluster.streams import FrameReader, FrameWriter, StreamPeer
 
 SERVICE = "backlog"
-TIMEOUT_S = 3.0
 FIRST_SCHEMA = 4
 """The schema of the first release that has this service."""
 
@@ -25,7 +25,8 @@ _backlog = msgspec.msgpack.Decoder(Backlog)
 class Backlogs:
     """Client and server of the query. `backfill` is None on a node that never copies objects."""
 
-    def __init__(self, node: Node, backfill: Backfill | None) -> None:
+    def __init__(self, node: Node, backfill: Backfill | None, timings: Timings) -> None:
+        self._timings = timings
         self._node = node
         self.backfill = backfill
         if node.clustered:
@@ -39,7 +40,7 @@ class Backlogs:
         return Backlog(missing=0, index=applied, complete_index=applied)
 
     async def of_members(self, names: Iterable[str] | None = None) -> dict[str, Backlog]:
-        """Return the backlog of each named member, or of all members. Takes at most TIMEOUT_S.
+        """Return the backlog of each named member, or of all members. Takes a few seconds at most.
 
         It is unknown for a member that does not respond, or that runs a release before 0.4.0.
         """
@@ -48,7 +49,7 @@ class Backlogs:
 
     async def _query(self, name: str) -> Backlog:
         try:
-            async with asyncio.timeout(TIMEOUT_S):
+            async with asyncio.timeout(self._timings.backlog_query_s):
                 if name == self._node.settings.name:
                     return await self.local()
                 if not self._responds(name):
@@ -68,5 +69,5 @@ class Backlogs:
         )
 
     async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
-        async with asyncio.timeout(TIMEOUT_S):
+        async with asyncio.timeout(self._timings.backlog_query_s):
             await writer.write(msgspec.msgpack.encode(await self.local()))

@@ -6,12 +6,12 @@ That disk holds the Raft log, and a node exits if it cannot append to the log.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 from cluster.files import free_bytes
+from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.errors import StorageFull
 
 HEADROOM = 16 << 20
@@ -23,7 +23,10 @@ MEASUREMENT_S = 0.5
 class DiskReserve:
     """Admits writes while `size` bytes remain free on the disk of `folder`; all without a folder."""
 
-    def __init__(self, folder: Path | None = None, size: int = 0) -> None:
+    def __init__(
+        self, folder: Path | None = None, size: int = 0, clock: Clock = SYSTEM_CLOCK
+    ) -> None:
+        self._clock = clock
         self._folder = folder
         self._size = size
         self._free = 0
@@ -46,7 +49,7 @@ class DiskReserve:
         needed = (
             (self._size // 2 if for_read else self._size) + size + (HEADROOM if headroom else 0)
         )
-        if self._free - self._writing < needed or time.monotonic() >= self._expires_at:
+        if self._free - self._writing < needed or self._clock.monotonic() >= self._expires_at:
             await self._measure(self._folder)
         if self._free - self._writing < needed:
             raise StorageFull(
@@ -65,4 +68,4 @@ class DiskReserve:
         before = self._written
         free = await asyncio.to_thread(free_bytes, folder)
         self._free = free - (self._written - before)
-        self._expires_at = time.monotonic() + MEASUREMENT_S
+        self._expires_at = self._clock.monotonic() + MEASUREMENT_S

@@ -6,7 +6,7 @@ two writes leaves a known token. Tables that do not include the marker's token a
 
 A copy of an idle hub is not stale, and may store the next token first. The original then finds an
 unknown token and registers as a second writer. A data directory that was moved or copied waits
-`PROBATION_S` for that objection.
+`Timings.probation_s` for that objection.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ import asyncio
 import math
 import secrets
 import socket
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from datetime import datetime
@@ -25,6 +24,7 @@ from typing import Protocol
 import msgspec
 
 from cluster import Change, Node, markers, using_disk_reserve
+from hexhub.clock import Clock
 from hexhub.schema import AuditRecord, CachedFile, Release, SourceFile, SourceRepository
 from hexhub.storage import ledger
 from hexhub.storage.ledger import Kind, Ledger, Token
@@ -32,7 +32,6 @@ from hexhub.task_runner import Task
 
 FENCE = "fence"
 CHECK_INTERVAL_S = 10.0
-PROBATION_S = 2.5 * CHECK_INTERVAL_S
 DATA_TABLES = frozenset({AuditRecord, CachedFile, Release, SourceFile, SourceRepository})
 """Every change by a user is audited. Counters and other housekeeping need no new token."""
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
@@ -55,9 +54,9 @@ class Destination(Protocol):
 class Fence:
     """One node's fencing state for one destination."""
 
-    def __init__(self, node: Node, kind: Kind, now: Callable[[], datetime]) -> None:
+    def __init__(self, node: Node, kind: Kind, clock: Clock) -> None:
         self._node = node
-        self._now = now
+        self._clock = clock
         self._kind: Kind = kind
         self._session = secrets.token_hex(8)
         self.cluster = node.status().cluster
@@ -108,10 +107,10 @@ class Fence:
                     token = await self._node.store.transact(
                         ledger.issue_token, self._kind, self.cluster, self._session
                     )
-                token = msgspec.structs.replace(token, stored_at=self._now())
+                token = msgspec.structs.replace(token, stored_at=self._clock.now())
                 await destination.write_marker(FENCE, msgspec.json.encode(token))
                 self._stored = token
-                self._first_token_at = self._first_token_at or time.monotonic()
+                self._first_token_at = self._first_token_at or self._clock.monotonic()
             if self._recorded_place != self._place and not self.probation_s():
                 await self._record_place()
 
@@ -119,7 +118,8 @@ class Fence:
         """The time that the original of a copied data directory still has to object."""
         if self._recorded_place in (None, self._place) or self._first_token_at is None:
             return 0.0
-        return max(0.0, self._first_token_at + PROBATION_S - time.monotonic())
+        ends_at = self._first_token_at + self._clock.timings.probation_s
+        return max(0.0, ends_at - self._clock.monotonic())
 
     async def record_takeover(
         self, destination: Destination, displaced: set[str], now: datetime, *, supersede: bool

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Container, Iterable
 from datetime import datetime
@@ -33,7 +32,7 @@ class HybridStorage:
         self._local = local
         self._spool = spool
         self.size_max = size_max
-        self.reserve = DiskReserve()
+        self.reserve = DiskReserve(clock=bucket.clock)
         """The cache stops growing before it fills the disk, and reads then go to the bucket."""
         self.may_evict: Callable[[], bool] = lambda: True
         """False while the cache's directory is also the local storage of a migration."""
@@ -180,8 +179,8 @@ class HybridStorage:
                 self._report_disk_error(error)
 
     def _report_disk_error(self, error: Exception) -> None:
-        if time.monotonic() >= self._next_warning_at:
-            self._next_warning_at = time.monotonic() + WARNING_INTERVAL_S
+        if self.bucket.clock.monotonic() >= self._next_warning_at:
+            self._next_warning_at = self.bucket.clock.monotonic() + WARNING_INTERVAL_S
             structlog.get_logger().warning("the object cache's disk failed", error=str(error))
 
     async def redirect(self, checksum: bytes) -> str | None:

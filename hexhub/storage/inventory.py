@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import random
-import time
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from cluster import ClusterError
+from hexhub.clock import Clock
 from hexhub.errors import Unavailable
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.replica_cache import ReplicaCache
@@ -57,8 +57,10 @@ class Inventory:
         me: str,
         local: LocalStorage,
         wanted: dict[bytes, None],
-        cache: ReplicaCache | None = None,
+        cache: ReplicaCache | None,
+        clock: Clock,
     ) -> None:
+        self._clock = clock
         self._streams = streams
         self._me = me
         self._local = local
@@ -70,7 +72,7 @@ class Inventory:
     @property
     def is_departing(self) -> bool:
         """Whether this node is about to be removed, and must not store the only copy of an object."""
-        return time.monotonic() < self._departing_until
+        return self._clock.monotonic() < self._departing_until
 
     async def announce_departure(self, name: str) -> None:
         """Set `is_departing` on a member, if it responds."""
@@ -140,7 +142,7 @@ class Inventory:
 
     async def _evaluate(self, request: Request) -> list[bytes]:
         if isinstance(request, Departing):
-            self._departing_until = time.monotonic() + DEPARTURE_S
+            self._departing_until = self._clock.monotonic() + DEPARTURE_S
             return []
         if isinstance(request, Wanted):
             needed = [*self._wanted, *self._local.damage.snapshot()]

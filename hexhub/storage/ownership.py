@@ -15,7 +15,6 @@ Leaving, restoring and recovering all generate a new cluster ID.
 from __future__ import annotations
 
 import asyncio
-from asyncio import sleep
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -26,6 +25,7 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, Node, markers
+from hexhub.clock import Clock
 from hexhub.errors import StateConflict
 from hexhub.schema import Release
 from hexhub.storage.fence import Destination, Fence, used_since
@@ -103,11 +103,12 @@ class Status:
 class Rule:
     """Applies the ownership rule to one node's storage, or to its backup destination."""
 
-    def __init__(self, node: Node, kind: Kind, now: Callable[[], datetime]) -> None:
+    def __init__(self, node: Node, kind: Kind, clock: Clock) -> None:
         self.node = node
         self._kind = kind
-        self.now = now
-        self.fence = Fence(node, kind, now)
+        self._clock = clock
+        self.now = clock.now
+        self.fence = Fence(node, kind, clock)
         self.cluster = self.fence.cluster
         self.copy_marker = WRITER + self.cluster + COPY
 
@@ -202,7 +203,7 @@ class Rule:
         if (status := await check()).state == "owned":
             await self.fence.advance(destination, force=force)
             if remaining_s := self.fence.probation_s():
-                await sleep(remaining_s)
+                await self._clock.sleep(remaining_s)
                 return await check()
         return status
 

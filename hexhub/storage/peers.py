@@ -27,6 +27,7 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, Member, NoQuorum
+from hexhub.clock import Clock
 from hexhub.errors import HubError, Malformed, NotFound, StorageFull, Unavailable
 from hexhub.formats.checksum import sha256
 from hexhub.storage import Blob, Spooled
@@ -52,8 +53,6 @@ PIECE = 512 * 1024
 SIZE_MAX = 1 << 30
 FRAME_TIMEOUT_S = 4.0
 """The timeout for sending or receiving one frame."""
-FETCH_WAIT_S = 7.0
-"""How long a read waits for an object to be fetched from a peer."""
 GET_MANY_SCHEMA = 4
 """The schema of the first release that serves GetMany."""
 READ_BATCH = 16
@@ -134,9 +133,11 @@ class PeerStorage:
         cache: ReplicaCache | None = None,
         hold_all: bool = False,
         is_cut_off: Callable[[], bool] = lambda: False,
-        reserve: DiskReserve | None = None,
+        reserve: DiskReserve,
+        clock: Clock,
     ) -> None:
-        self._reserve = reserve or DiskReserve()
+        self._reserve = reserve
+        self._timings = clock.timings
         self._is_cut_off = is_cut_off
         self.cache = cache
         self._hold_all = hold_all
@@ -154,8 +155,8 @@ class PeerStorage:
         self.wanted = self.queue.wanted
         self._log = structlog.get_logger()
         self._pool = StreamPool(streams, SERVICE)
-        self.inventory = Inventory(streams, me, local, self.wanted, cache)
-        self.reachability = Reachability(streams, me, members, self._pool)
+        self.inventory = Inventory(streams, me, local, self.wanted, cache, clock)
+        self.reachability = Reachability(streams, me, members, self._pool, clock)
         streams.serve(SERVICE, self._serve)
 
     @property
@@ -314,7 +315,7 @@ class PeerStorage:
 
     async def _fetch_for_read(self, checksum: bytes, error: HubError) -> bytes | None:
         try:
-            async with asyncio.timeout(FETCH_WAIT_S):
+            async with asyncio.timeout(self._timings.object_fetch_wait_s):
                 return await asyncio.shield(self._fetch_once(checksum))
         except NotFound:
             raise error from None

@@ -63,7 +63,7 @@ async def _read(storage: Storage, checksum: bytes, body: bytes) -> None:
 
 
 async def _run_step(steps: list[Step], name: str, work: Awaitable[None]) -> bool:
-    began = time.monotonic()
+    began = time.perf_counter()
     wrong = None
     try:
         async with asyncio.timeout(STEP_S):
@@ -72,7 +72,7 @@ async def _run_step(steps: list[Step], name: str, work: Awaitable[None]) -> bool
         wrong = f"timed out after {STEP_S:.0f} seconds"
     except (HubError, ClusterError, OSError) as error:
         wrong = _error_text(error)
-    steps.append(Step(name, time.monotonic() - began, wrong))
+    steps.append(Step(name, time.perf_counter() - began, wrong))
     return wrong is None
 
 

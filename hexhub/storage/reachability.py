@@ -8,7 +8,6 @@ continued then, the remaining voters could not store an object on a majority.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING
 import structlog
 
 from cluster import ClusterError, Member
+from hexhub.clock import Clock
 from hexhub.storage.stream_pool import StreamPool
 
 if TYPE_CHECKING:
@@ -27,8 +27,6 @@ FIRST_SCHEMA = 4
 REACHED = b"reached"
 TIMEOUT_S = 8.0
 """Longer than the handshake timeout of the voter's own attempt."""
-WAIT_S = 2.0
-"""How long a health check waits for a result."""
 RETRY_S = 0.5
 READ_DELAY_MAX_S = 300.0
 """A voter behind a firewall is never reached, but can serve reads."""
@@ -38,8 +36,14 @@ class Reachability:
     """Client and server of the check. Health checks drive it, and it ends once it has passed."""
 
     def __init__(
-        self, streams: Streams, me: str, members: Callable[[], Sequence[Member]], pool: StreamPool
+        self,
+        streams: Streams,
+        me: str,
+        members: Callable[[], Sequence[Member]],
+        pool: StreamPool,
+        clock: Clock,
     ) -> None:
+        self._clock = clock
         self._streams = streams
         self._me = me
         self._members = members
@@ -49,19 +53,19 @@ class Reachability:
         self._checks: dict[str, asyncio.Task[None]] = {}
         self._retry_at: dict[str, float] = {}
         self._passed = False
-        self._delay_reads_until = time.monotonic() + READ_DELAY_MAX_S
+        self._delay_reads_until = self._clock.monotonic() + READ_DELAY_MAX_S
         streams.serve(SERVICE, self._serve)
 
     async def delays_reads(self) -> bool:
         """Whether the read health check must fail. Once this is false, it stays false."""
-        return time.monotonic() < self._delay_reads_until and await self.delays_writes()
+        return self._clock.monotonic() < self._delay_reads_until and await self.delays_writes()
 
     async def delays_writes(self) -> bool:
         """Whether a connected voter has yet to reach this node."""
         if self._passed:
             return False
         if checks := [task for name in self._unconfirmed() if (task := self._check_once(name))]:
-            await asyncio.wait(checks, timeout=WAIT_S)
+            await asyncio.wait(checks, timeout=self._clock.timings.reachability_wait_s)
         if self._unconfirmed():
             return True
         self._delay_reads_until = 0.0
@@ -85,7 +89,7 @@ class Reachability:
 
     def _check_once(self, name: str) -> asyncio.Task[None] | None:
         """Return the running check, or start one. Anyone can request a health check."""
-        if name not in self._checks and time.monotonic() >= self._retry_at.get(name, 0.0):
+        if name not in self._checks and self._clock.monotonic() >= self._retry_at.get(name, 0.0):
             self._checks[name] = asyncio.create_task(self._check(name))
         return self._checks.get(name)
 
@@ -101,7 +105,7 @@ class Reachability:
                     fix="if this persists, check CLUSTER_ADVERTISE, DNS and the firewall",
                 )
         finally:
-            self._retry_at[name] = time.monotonic() + RETRY_S
+            self._retry_at[name] = self._clock.monotonic() + RETRY_S
             del self._checks[name]
 
     async def _is_reached_by(self, name: str) -> bool:

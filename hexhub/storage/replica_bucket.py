@@ -26,7 +26,7 @@ class ReplicaBucketStorage(HybridStorage):
     ) -> None:
         super().__init__(bucket, cache, spool, sys.maxsize)
         self.cache = cache
-        self.reserve = reserve or DiskReserve()
+        self.reserve = reserve or self.reserve
         self._is_replica = is_replica
         self.queue = FetchQueue()
 

@@ -6,7 +6,6 @@ It has its own directory in DATA_DIR, so eviction cannot reach STORAGE_PATH or a
 from __future__ import annotations
 
 import shutil
-import time
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -14,6 +13,7 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
+from hexhub.clock import Clock
 from hexhub.errors import NotFound
 from hexhub.storage import Spooled
 from hexhub.storage.local import Damaged, LocalBlob, LocalStorage
@@ -48,8 +48,9 @@ class _Entry(NamedTuple):
 class ReplicaCache(LocalStorage):
     """A directory of objects that tracks their size and order of use."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, clock: Clock) -> None:
         super().__init__(folder)
+        self._clock = clock
         self._entries: OrderedDict[bytes, _Entry] = OrderedDict()
         self.size = 0
         self.hits = 0
@@ -110,7 +111,7 @@ class ReplicaCache(LocalStorage):
                     await self.erase(checksum)
 
     def _eviction_candidates(self, size_max: int, retained: set[bytes]) -> dict[bytes, _Entry]:
-        excess, idle_since = self.size - size_max, time.monotonic() - IN_USE_S
+        excess, idle_since = self.size - size_max, self._clock.monotonic() - IN_USE_S
         found: dict[bytes, _Entry] = {}
         for checksum, entry in self._entries.items():
             if excess <= 0 or len(found) == EVICTION_BATCH:
@@ -124,7 +125,7 @@ class ReplicaCache(LocalStorage):
     def _record_use(self, checksum: bytes, size: int) -> None:
         old = self._entries.get(checksum)
         self.size += size - (old.size if old else 0)
-        self._entries[checksum] = _Entry(size, time.monotonic())
+        self._entries[checksum] = _Entry(size, self._clock.monotonic())
         if old is None or not _bulk.get():
             self._entries.move_to_end(checksum, last=not _bulk.get())
 

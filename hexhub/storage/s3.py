@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import base64
 import hashlib
-import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from datetime import UTC, datetime, timedelta
@@ -18,6 +17,7 @@ from typing import Any, Self, TypeVar
 
 import structlog
 
+from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.errors import CannotStart, NotFound, Unavailable
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged
@@ -51,12 +51,9 @@ PART = 8 << 20
 UPLOADS = 4
 """The maximum number of concurrent uploads. With PART, it limits their memory use."""
 READ_TRIES = 4
-PROBE_INTERVAL_S, PROBE_TIMEOUT_S = 3.0, 2.0
+PROBE_INTERVAL_S = 3.0
 LISTING_INTERVAL_S = 15.0
 """How often the probe is a listing, which Amazon S3 bills at twelve times the price of HEAD."""
-OUTAGE_WAIT_S = 4.0
-"""During an outage, a load balancer can try three nodes within the 15 s that Hex waits."""
-RETRY_S = 0.2
 REUPLOAD_AFTER = timedelta(minutes=30)
 """An older object is uploaded again, which restarts its garbage collection grace period."""
 URL_LIFETIME_S = 300
@@ -114,7 +111,8 @@ class S3Storage:
 
     _setting_names = STORAGE_SETTINGS
 
-    def __init__(self, bucket: Bucket, client: Any, stack: AsyncExitStack) -> None:
+    def __init__(self, bucket: Bucket, client: Any, stack: AsyncExitStack, clock: Clock) -> None:
+        self.clock = clock
         self._bucket = bucket
         self._client = client
         self._stack = stack
@@ -141,11 +139,11 @@ class S3Storage:
         self._attempt_diagnosis: Diagnosis | None = None
 
     @classmethod
-    async def connect(cls, bucket: Bucket) -> Self:
+    async def connect(cls, bucket: Bucket, clock: Clock = SYSTEM_CLOCK) -> Self:
         """Create the client, without sending a request."""
         stack = AsyncExitStack()
-        client = await stack.enter_async_context(new_client(bucket))
-        storage = cls(bucket, client, stack)
+        client = await stack.enter_async_context(new_client(bucket, clock.timings.s3_connect_s))
+        storage = cls(bucket, client, stack, clock)
         client.meta.events.register("needs-retry.s3", storage._record_attempt)
         return storage
 
@@ -368,7 +366,7 @@ class S3Storage:
                 failed += 1
                 if failed >= READ_TRIES or error_code(error) in PERMANENT_ERRORS:
                     raise self._error(error) from error
-                await asyncio.sleep(RETRY_S * 2**failed)
+                await asyncio.sleep(self.clock.timings.s3_retry_s * 2**failed)
         self.last_error = None
 
     async def redirect(self, checksum: bytes) -> str | None:
@@ -483,11 +481,11 @@ class S3Storage:
 
     async def writable(self) -> bool:
         """Probe the bucket at most every few seconds, so that recovery needs no client traffic."""
-        now = time.monotonic()
+        now = self.clock.monotonic()
         if now - self._looked_at > PROBE_INTERVAL_S:
             self._looked_at = now
             with suppress(Unavailable):
-                async with self._time_limit(PROBE_TIMEOUT_S):
+                async with self._time_limit(self.clock.timings.s3_probe_s):
                     await self._probe()
         self._diagnosis = self.diagnosis  # a past cause must not explain a later failure
         return not self._failing
@@ -496,7 +494,7 @@ class S3Storage:
         """After a failure, test the bucket briefly instead of waiting for all of the SDK's retries."""
         if self.last_error is None:
             return
-        async with self._time_limit(OUTAGE_WAIT_S):
+        async with self._time_limit(self.clock.timings.s3_outage_wait_s):
             await self._head(UNUSED_CHECKSUM)
 
     @asynccontextmanager
@@ -527,7 +525,7 @@ class S3Storage:
             await self.write_marker(WRITE_PROBE, b"hexhub")
             self._write_failed = self._listing_failed = False
             return
-        if time.monotonic() < self._listing_due_at and self.last_error is None:
+        if self.clock.monotonic() < self._listing_due_at and self.last_error is None:
             await self._head(UNUSED_CHECKSUM)
             return
         # HEAD returns no error code, and cannot distinguish a missing bucket from a missing key.
@@ -537,7 +535,7 @@ class S3Storage:
             self._listing_failed = True
             raise
         self._listing_failed = False
-        self._listing_due_at = time.monotonic() + LISTING_INTERVAL_S
+        self._listing_due_at = self.clock.monotonic() + LISTING_INTERVAL_S
 
     async def _list_nothing(self) -> None:
         await self._client.list_objects_v2(

@@ -17,7 +17,7 @@ from hexhub.errors import CannotStart
 from hexhub.formats.s3_url import S3Url
 
 TRIES = 5
-CONNECT_S, READ_S = 3.0, 20.0
+READ_S = 20.0
 THROTTLE_S, THROTTLE_MAX_S = 0.5, 4.0
 """The first and the longest delay after HTTP 429."""
 MISSING = frozenset({"404", "NoSuchKey", "NotFound"})
@@ -62,7 +62,7 @@ def check_extra(storage_type: str, backup_dir: object = None) -> None:
         raise CannotStart(NEEDS_EXTRA)
 
 
-def new_client(bucket: Bucket) -> Any:
+def new_client(bucket: Bucket, connect_s: float) -> Any:
     """Return an async context manager for a client. Raises CannotStart without the `s3` extra."""
     # Imported lazily: the SDK is optional and slow to load.
     try:
@@ -79,7 +79,7 @@ def new_client(bucket: Bucket) -> Any:
 
     settings = AioConfig(
         http_session_cls=Session if bucket.ca_file else AIOHTTPSession,
-        connect_timeout=CONNECT_S,
+        connect_timeout=connect_s,
         read_timeout=READ_S,
         max_pool_connections=32,
         retries={"mode": "standard", "total_max_attempts": TRIES},

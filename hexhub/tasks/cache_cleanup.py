@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from hexhub.derived import table_scans
 from hexhub.task_runner import Task
+from hexhub.timings import Timings
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -25,7 +26,7 @@ class ObjectCache(Protocol):
         """Evict the entry of an object, if it has one."""
 
 
-def task(store: Store, *caches: ObjectCache) -> Task:
+def task(store: Store, timings: Timings, *caches: ObjectCache) -> Task:
     """Return the task that evicts unreferenced objects that were cached before its previous run."""
     # An upstream file is cached before a row references it, so new entries are skipped.
     earlier: set[bytes] = set()
@@ -33,7 +34,8 @@ def task(store: Store, *caches: ObjectCache) -> Task:
     async def evict_unreferenced() -> None:
         nonlocal earlier
         if earlier:
-            for checksum in earlier - await table_scans.referenced_objects(store):
+            used = await table_scans.referenced_objects(store, settle_s=timings.scan_settle_s)
+            for checksum in earlier - used:
                 for cache in caches:
                     cache.discard(checksum)
         earlier = {checksum for cache in caches for checksum in cache.checksums()}

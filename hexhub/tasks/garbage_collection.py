@@ -14,6 +14,7 @@ from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import DeletionRefused, Ownership
 from hexhub.storage.s3 import S3Storage
+from hexhub.timings import Timings
 
 INTERVAL_S = 3600.0
 GRACE_S = 24 * 3600
@@ -44,7 +45,10 @@ class Plan:
 
 
 class GarbageCollector:
-    def __init__(self, node: Node, storage: Storage, ownership: Ownership) -> None:
+    def __init__(
+        self, node: Node, storage: Storage, ownership: Ownership, timings: Timings
+    ) -> None:
+        self._timings = timings
         self._node = node
         self._storage = storage
         self.ownership = ownership
@@ -70,8 +74,10 @@ class GarbageCollector:
 
     async def plan(self, older_than_s: float) -> Plan:
         """Find the unreferenced objects older than `older_than_s`, without deleting them."""
-        cutoff = time.time() - older_than_s
-        keep = await table_scans.referenced_objects(self._node.store)
+        cutoff = time.time() - older_than_s  # not the hub's clock: the storage sets the times
+        keep = await table_scans.referenced_objects(
+            self._node.store, settle_s=self._timings.scan_settle_s
+        )
         applied = self._node.store.applied
         stored = in_use = 0
         garbage = []

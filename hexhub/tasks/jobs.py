@@ -10,7 +10,6 @@ import asyncio
 import secrets
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from datetime import datetime
 from typing import TYPE_CHECKING, TypeAlias
 
 import msgspec
@@ -18,6 +17,7 @@ import structlog
 from cachetools import TTLCache
 
 from cluster import Change, ClusterError
+from hexhub.clock import Clock
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import jobs
 from hexhub.errors import HubError, StateConflict, TooLarge
@@ -73,16 +73,16 @@ Work: TypeAlias = Callable[[Progress], Awaitable[str]]
 
 
 class Jobs:
-    def __init__(self, store: Store, node: str, now: Callable[[], datetime]) -> None:
+    def __init__(self, store: Store, node: str, clock: Clock) -> None:
         self._store = store
         self._node = node
-        self._now = now
+        self._now = clock.now
         self._running: dict[str, asyncio.Task[None]] = {}
         self._active: dict[str, Progress] = {}
         self._finished: TTLCache[str, Progress] = TTLCache(
             OUTPUTS_SIZE_MAX, OUTPUTS_TTL_S, getsizeof=lambda each: len(each.output) + ROW_SIZE
         )
-        self.operations = Operations(store, node, now)
+        self.operations = Operations(store, node, clock)
         store.subscribe(self._changed)
 
     async def begin(

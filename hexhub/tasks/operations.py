@@ -7,18 +7,17 @@ operation that stops advancing, such as after a restart or when the caller disco
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
-from datetime import datetime
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
 import msgspec
 import structlog
 
 from cluster import ClusterError, Conflict, TooLarge, Transaction
+from hexhub.clock import Clock
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import batches, jobs
@@ -54,29 +53,29 @@ class Stuck(Unavailable):
         )
 
 
-async def wait_while_advancing(store: Store) -> None:
+async def wait_while_advancing(store: Store, clock: Clock) -> None:
     """Postpone a task whose runs scan the hub, and which every batch of an operation wakes.
 
     Otherwise, both the number and the cost of its runs would grow with the data. A stuck operation
     does not postpone it, and a long one only for POSTPONE_MAX_S.
     """
-    began = advanced_at = time.monotonic()
+    began = advanced_at = clock.monotonic()
     seen = None
-    while (now := time.monotonic()) - began < POSTPONE_MAX_S:
+    while (now := clock.monotonic()) - began < POSTPONE_MAX_S:
         with store.view() as view:
             revision = view.revision(PendingOperation)
         if revision != seen:
             seen, advanced_at = revision, now
         if not revision[0] or now - advanced_at > STALLED_AFTER_S:
             return
-        await asyncio.sleep(RETRY_S)
+        await clock.sleep(RETRY_S)
 
 
 class Operations:
-    def __init__(self, store: Store, node: str, now: Callable[[], datetime]) -> None:
+    def __init__(self, store: Store, node: str, clock: Clock) -> None:
         self.store = store
         self._node = node
-        self._now = now
+        self._clock = clock
         self._awaited: Counter[str] = Counter()
         self._seen: dict[str, PendingOperation] = {}
 
@@ -119,7 +118,7 @@ class Operations:
             command = progress and self._job(progress.job.id)
             if command and command.stop:
                 with suppress(HubError, ClusterError):
-                    await self.store.transact(jobs.stop, OPERATOR, id, self._now())
+                    await self.store.transact(jobs.stop, OPERATOR, id, self._clock.now())
             raise
         if error is not None:
             raise error
@@ -133,7 +132,7 @@ class Operations:
         """Run the remaining batches. Returns the first error that the operation recovered from."""
         cache: dict[str, Any] = {}
         first_error = None
-        advanced_at = time.monotonic()
+        advanced_at = self._clock.monotonic()
         self._awaited[id] += 1
         try:
             while (row := self._find(id)) is not None:
@@ -143,11 +142,11 @@ class Operations:
                 try:
                     error = await self._run_batch(row, cache)
                 except ClusterError as outage:
-                    if time.monotonic() - advanced_at > OUTAGE_MAX_S:
+                    if self._clock.monotonic() - advanced_at > OUTAGE_MAX_S:
                         raise Stuck(row, outage) from outage
-                    await asyncio.sleep(RETRY_S)
+                    await self._clock.sleep(RETRY_S)
                 else:
-                    first_error, advanced_at = first_error or error, time.monotonic()
+                    first_error, advanced_at = first_error or error, self._clock.monotonic()
         finally:
             self._awaited -= Counter([id])
         return first_error
@@ -157,7 +156,7 @@ class Operations:
         store, failure = self.store, None
         try:
             await store.transact_in_thread(
-                batches.run_batch, row.id, self._node, cache, self._now()
+                batches.run_batch, row.id, self._node, cache, self._clock.now()
             )
         except Exception as error:
             if isinstance(error, ClusterError) and not isinstance(error, Conflict | TooLarge):
@@ -165,13 +164,13 @@ class Operations:
             if not isinstance(error, HubError | ClusterError):
                 structlog.get_logger().exception("operation failed", kind=row.kind, job=row.id)
             if not await store.transact(
-                batches.record_failure, row, describe(error), self._node, self._now()
+                batches.record_failure, row, describe(error), self._node, self._clock.now()
             ):
                 raise Stuck(row, error) from error
             failure = error
         if self._find(row.id) is None:
             with suppress(ClusterError):  # the next job deletes them
-                await store.transact(jobs.delete_old, self._now())
+                await store.transact(jobs.delete_old, self._clock.now())
         return failure
 
     def _find(self, id: str) -> PendingOperation | None:
@@ -192,9 +191,9 @@ class Operations:
         looked_at = None
         with Batch() as batch:
             while looked_at is None or caches:
-                if looked_at is None or time.monotonic() - looked_at >= RESUME_EVERY_S:
+                if looked_at is None or self._clock.monotonic() - looked_at >= RESUME_EVERY_S:
                     caches = {id: {} for id in self._idle() - failed} | caches
-                    looked_at = time.monotonic()
+                    looked_at = self._clock.monotonic()
                 for id, cache in list(caches.items()):
                     if (row := self._find(id)) is None or id in failed:
                         del caches[id]

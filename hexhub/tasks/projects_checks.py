@@ -9,11 +9,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
-from datetime import datetime, timedelta
+from datetime import timedelta
 from functools import cache
 from typing import TYPE_CHECKING, Protocol
 
 from cluster import Change, Record, View
+from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.catalog import advisories
 from hexhub.domain.operations import cached_files
@@ -67,13 +68,11 @@ class LockChecker(Protocol):
 
 
 class ProjectChecks:
-    def __init__(
-        self, node: Node, check: Callable[[], LockChecker], now: Callable[[], datetime]
-    ) -> None:
+    def __init__(self, node: Node, check: Callable[[], LockChecker], clock: Clock) -> None:
         self._node = node
         self._store = node.store
         self._check = check
-        self._now = now
+        self._clock = clock
         self._changes: dict[RowKey, float] = {}
         """Rows that have changed, and when."""
         self._pending: dict[LockKey, None] = {}
@@ -90,7 +89,7 @@ class ProjectChecks:
             LOOK_EVERY_S,
             wake=self._wake,
             debounce_s=SETTLE_S,
-            wait_until_ready=lambda: operations.wait_while_advancing(self._store),
+            wait_until_ready=lambda: operations.wait_while_advancing(self._store, self._clock),
             resources=self._subscribed,
         )
         yield Task("project_daily_checks", self.check_old, HOURLY_S, leader_only=True)
@@ -108,11 +107,11 @@ class ProjectChecks:
         if self._node.leading:
             await self.check_changed()
         else:
-            self._forget(asyncio.get_running_loop().time() - REMEMBER_S)
+            self._forget(self._clock.monotonic() - REMEMBER_S)
 
     def changed(self, change: Change) -> None:
         """Buffer the changed rows that can affect findings."""
-        at = asyncio.get_running_loop().time()
+        at = self._clock.monotonic()
         for record, key in change.keys or ():
             if record in CONCERN and (record is not CachedFile or _is_entry(key[0])):
                 self._changes[record, key] = at
@@ -141,7 +140,7 @@ class ProjectChecks:
 
     async def check_old(self) -> None:
         """Redo incomplete and day-old checks: cooldowns end, and the upstream retires releases."""
-        now = self._now()
+        now = self._clock.now()
         with self._store.view() as view:
             old = [
                 (row.organization, row.project, row.ref)
@@ -180,11 +179,11 @@ class ProjectChecks:
             ]
         notified = administrators.get(lock.organization, [])
         await self._store.transact(
-            project_alerts.record_and_notify, lock, results, notified, self._now()
+            project_alerts.record_and_notify, lock, results, notified, self._clock.now()
         )
 
     async def _send(self) -> None:
-        now = self._now()
+        now = self._clock.now()
         with self._store.view() as view:
             due = project_alerts.users_due_for_digest(view, now)
         for start in range(0, len(due), BATCH_SIZE):
@@ -194,7 +193,7 @@ class ProjectChecks:
 
     async def delete_stale(self) -> None:
         """Delete inactive branches and superseded uploads."""
-        now = self._now()
+        now = self._clock.now()
         with self._store.view() as view:
             old, left = projects.stale_branches(view, now), projects.leftovers(view, now)
         with Batch() as batch:

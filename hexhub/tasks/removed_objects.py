@@ -15,6 +15,7 @@ import msgspec
 import structlog
 
 from cluster import Change
+from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.errors import CannotStart
 from hexhub.schema import OperationLock, Removed
@@ -49,11 +50,13 @@ class Eraser:
         storage: Storage,
         unpacked: PackCache | None = None,
         *,
+        clock: Clock,
         path: Path | None = None,
         cluster_id: Callable[[], str] = str,
     ) -> None:
         """`path` is the file for the position. If it is lost, every removal is erased again."""
         self._unpacked = unpacked
+        self._clock = clock
         self._store = store
         self._cluster_id = cluster_id
         self._storage = storage
@@ -113,7 +116,8 @@ class Eraser:
         if not pending:
             return 0
         await self._store.barrier()  # stale tables lack the newest references
-        wanted = pending - await table_scans.referenced_objects(self._store)
+        settle_s = self._clock.timings.scan_settle_s
+        wanted = pending - await table_scans.referenced_objects(self._store, settle_s=settle_s)
         await self._erase_cached(wanted)
         refused = None
         with Batch() as batch:
@@ -149,5 +153,5 @@ class Eraser:
             LOOK_EVERY_S,
             initial_delay_s=0,
             wake=self._wake,
-            wait_until_ready=lambda: operations.wait_while_advancing(self._store),
+            wait_until_ready=lambda: operations.wait_while_advancing(self._store, self._clock),
         )

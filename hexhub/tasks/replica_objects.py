@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster import Node
+from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import Storage
@@ -17,6 +18,7 @@ from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.spool import Spool
 from hexhub.task_runner import Task
+from hexhub.timings import Timings
 
 EVICTION_INTERVAL_S = 2.0
 UPLOAD_INTERVAL_S = 15.0
@@ -25,7 +27,7 @@ GRACE_S = 600.0
 """A mirrored file is cached before a row references it."""
 
 
-def tasks(node: Node, storage: Storage, size_max: int | None) -> Iterator[Task]:
+def tasks(node: Node, storage: Storage, size_max: int | None, timings: Timings) -> Iterator[Task]:
     """Yield the tasks. A voter runs them too, because it can be demoted at any time.
 
     `size_max` limits the cache in bytes, and is None for a replica that holds all objects.
@@ -34,7 +36,7 @@ def tasks(node: Node, storage: Storage, size_max: int | None) -> Iterator[Task]:
     if cache is None:
         return
     yield Task("replica_eviction", lambda: evict(storage, cache, size_max), EVICTION_INTERVAL_S)
-    yield Task("replica_sweep", lambda: sweep(node, cache), SWEEP_INTERVAL_S, retry_s=60)
+    yield Task("replica_sweep", lambda: sweep(node, cache, timings), SWEEP_INTERVAL_S, retry_s=60)
     if isinstance(storage, PeerStorage):
         yield Task("replica_upload", storage.supply_voters, UPLOAD_INTERVAL_S)
 
@@ -50,21 +52,27 @@ async def evict(storage: Storage, cache: ReplicaCache, size_max: int | None) -> 
             await cache.evict(size_max, backend_of(storage).missing)
 
 
-async def sweep(node: Node, cache: ReplicaCache) -> None:
+async def sweep(node: Node, cache: ReplicaCache, timings: Timings) -> None:
     """Delete the cached objects that no row references."""
     # Tables that were set aside may reference objects whose last copy is in this cache.
     if cache.size and not (node.cut_off or node.former_member or node.set_aside()):
         await node.store.barrier()  # stale tables lack the newest references
-        await cache.sweep(await table_scans.referenced_objects(node.store), older_than_s=GRACE_S)
+        referenced = await table_scans.referenced_objects(
+            node.store, settle_s=timings.scan_settle_s
+        )
+        await cache.sweep(referenced, older_than_s=GRACE_S)
 
 
-async def remove_former_cache(node: Node, storage: Storage, spool: Spool, folder: Path) -> None:
+async def remove_former_cache(
+    node: Node, storage: Storage, spool: Spool, folder: Path, clock: Clock
+) -> None:
     """Delete a former replica's cache, after storing the objects whose last copy it holds."""
     if node.former_member or not await asyncio.to_thread(folder.exists):
         return
     await node.store.barrier()  # stale tables lack the newest references
-    referenced = await table_scans.referenced_objects(node.store)
-    cache, backend = ReplicaCache(folder), backend_of(storage)
+    settle_s = clock.timings.scan_settle_s
+    referenced = await table_scans.referenced_objects(node.store, settle_s=settle_s)
+    cache, backend = ReplicaCache(folder, clock), backend_of(storage)
     try:
         await cache.load()
         needed = await asyncio.to_thread(lambda: [each for each in referenced if each in cache])

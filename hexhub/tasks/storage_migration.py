@@ -27,9 +27,8 @@ from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.pair import StoragePair
 from hexhub.task_runner import Task, describe, for_each
 from hexhub.tasks.storage_sharing import BUCKET_SETTINGS, StorageSharing
+from hexhub.timings import Timings
 
-INTERVAL_S = 2.0
-POLL_S = 1.0
 CONCURRENCY = 4
 STALLED_POLLS = 10
 """Without progress for this many polls, the leader looks for the cause."""
@@ -56,7 +55,8 @@ class _Interrupted(Exception):
 
 
 class StorageMigration:
-    def __init__(self, node: Node, sharing: StorageSharing) -> None:
+    def __init__(self, node: Node, sharing: StorageSharing, timings: Timings) -> None:
+        self._timings = timings
         self._node = node
         self.sharing = sharing
         self._pair: StoragePair = sharing.pair
@@ -176,9 +176,10 @@ class StorageMigration:
 
     def tasks(self) -> list[Task]:
         """Return the tasks that copy objects. Both are idle without a migration."""
+        interval_s = self._timings.migration_interval_s
         return [
-            Task("storage_migration", self._coordinate, INTERVAL_S, wake=self._wake),
-            Task("storage_migration_fetch", self._fetch_wanted, INTERVAL_S),
+            Task("storage_migration", self._coordinate, interval_s, wake=self._wake),
+            Task("storage_migration_fetch", self._fetch_wanted, interval_s),
         ]
 
     async def _coordinate(self) -> None:
@@ -274,7 +275,7 @@ class StorageMigration:
                 return pending
             copies = sum(map(len, missing.values()))
             stalled, copies_before = stalled + 1 if copies == copies_before else 0, copies
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(self._timings.migration_poll_s)
         if all(each == pending for each in missing.values()) and not await _has_any(
             bucket, pending
         ):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -14,6 +13,7 @@ from typing import Literal, TypeAlias
 import structlog
 
 from cluster import Change, ClusterError, Member, Node
+from hexhub.clock import Clock
 from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.domain.operations.storage_locations import LOCAL, Voter
@@ -27,9 +27,6 @@ from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.pair import StoragePair
 from hexhub.task_runner import Task
 
-INTERVAL_S = 2.0
-RETRY_S = 10.0
-"""The interval between tests of a member that is not verified. A starting member initiates one."""
 REFRESH_S = 60.0
 """The interval between reports of a verified member, in case it restarted during a partition."""
 SAMPLE_SIZE = 10
@@ -74,7 +71,8 @@ class _Groups:
 class StorageSharing:
     """The policy of a member's primary storage (`storage/member.py`)."""
 
-    def __init__(self, node: Node, pair: StoragePair) -> None:
+    def __init__(self, node: Node, pair: StoragePair, clock: Clock) -> None:
+        self._clock = clock
         self._node = node
         self._me = node.settings.name
         self.cluster = node.status().cluster
@@ -255,7 +253,8 @@ class StorageSharing:
 
     def task(self) -> Task:
         """Return the task that compares this node's storage with that of new and restarted members."""
-        return Task("storage_sharing", self._step, INTERVAL_S, initial_delay_s=0, wake=self._wake)
+        interval_s = self._clock.timings.sharing_interval_s
+        return Task("storage_sharing", self._step, interval_s, initial_delay_s=0, wake=self._wake)
 
     async def check(self, *, again: bool = False, prepare: bool = False) -> None:
         """Compare the storage with every member's. `again` also repeats completed tests.
@@ -272,7 +271,7 @@ class StorageSharing:
         elif self.migration is not None:
             await self.pair.open_second()
         names = [each.name for each in members if _can_respond(each)]
-        self._contacted |= dict.fromkeys(names, time.monotonic())
+        self._contacted |= dict.fromkeys(names, self._clock.monotonic())
         await self._comparison.exchange_reports(names, prepare=prepare)
         with_second = prepare or self.migration is not None
         await self._comparison.compare_buckets(
@@ -294,11 +293,11 @@ class StorageSharing:
         for name in self._comparison.peers.keys() - {each.name for each in neighbors}:
             del self._comparison.peers[name]
         verified = {each.name for each in self.members() if each.sharing == "verified"}
-        now = time.monotonic()
+        now, retry_s = self._clock.monotonic(), self._clock.timings.sharing_retry_s
 
         def is_due(name: str) -> bool:
             last = self._contacted.get(name)
-            return last is None or now - last >= (REFRESH_S if name in verified else RETRY_S)
+            return last is None or now - last >= (REFRESH_S if name in verified else retry_s)
 
         await self._compare([each for each in neighbors if is_due(each.name)])
         with suppress(ClusterError, Unavailable):  # outages are reported elsewhere
@@ -331,9 +330,9 @@ class StorageSharing:
     async def _holds_objects(self) -> bool:
         with self._node.store.view() as view:
             sample = list(islice(objects.referenced_checksums(view), SAMPLE_SIZE))
-        if not sample or time.monotonic() < self._sample_again_at:
+        if not sample or self._clock.monotonic() < self._sample_again_at:
             return False
-        self._sample_again_at = time.monotonic() + RETRY_S
+        self._sample_again_at = self._clock.monotonic() + self._clock.timings.sharing_retry_s
         return 2 * len(await self.pair.primary.missing(sample)) < len(sample)
 
     def _log_changes(self) -> None:

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Callable, Collection
+import time
+from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -21,6 +22,7 @@ from aiohttp import ClientError, ClientResponse
 from yarl import URL
 
 from cluster import Change, ClusterError
+from hexhub.clock import Clock
 from hexhub.domain.webhooks import deliveries, webhooks
 from hexhub.domain.webhooks.deliveries import Outcome
 from hexhub.errors import Malformed
@@ -34,7 +36,6 @@ if TYPE_CHECKING:
     from cluster import Node
 
 
-TIME_S = 10.0
 CONCURRENCY = 16
 """Limit on concurrent receivers."""
 BATCH_MAX = 20
@@ -69,7 +70,7 @@ class WebhookSender:
         node: Node,
         url: str,
         sealing_key: bytes,
-        now: Callable[[], datetime],
+        clock: Clock,
         user_agent: str,
         *,
         hosts: Collection[str] = (),
@@ -80,15 +81,16 @@ class WebhookSender:
         self._store = node.store
         self._url = url
         self._key = sealing_key
-        self._now = now
+        self._clock = clock
+        self._time_s = clock.timings.webhook_s
         self._hosts = frozenset(host.lower() for host in hosts)
         self._offline = offline
         self._trusted = Client(
-            user_agent=user_agent, time_s=TIME_S, at_once=CONCURRENCY, ca_file=ca_file
+            user_agent=user_agent, time_s=self._time_s, at_once=CONCURRENCY, ca_file=ca_file
         )
         self._guarded = Client(
             user_agent=user_agent,
-            time_s=TIME_S,
+            time_s=self._time_s,
             at_once=CONCURRENCY,
             ca_file=ca_file,
             allowed=is_public,
@@ -118,7 +120,7 @@ class WebhookSender:
         return Task("webhook_cleanup", self._delete_old, FORGET_EVERY_S, leader_only=True)
 
     async def _dispatch(self) -> None:
-        self._begin(asyncio.get_running_loop().time())
+        self._begin(self._clock.monotonic())
         error, self._delivery_error = self._delivery_error, None
         if error is not None:
             raise error
@@ -145,12 +147,12 @@ class WebhookSender:
                 self._backoffs.pop((key[0], key[1]), None)
 
     async def _delete_old(self) -> None:
-        while await self._store.transact(deliveries.delete_old, self._now()):
+        while await self._store.transact(deliveries.delete_old, self._clock.now()):
             pass
 
     def _begin(self, at: float) -> None:
         """Start delivery for webhooks with due events, up to the concurrency limit."""
-        now = self._now()
+        now = self._clock.now()
         with self._store.view() as view:
             waiting = [
                 hook
@@ -167,18 +169,20 @@ class WebhookSender:
 
     async def _send_due(self, hook: Hook, key: HookKey) -> None:
         """Send one batch of a webhook's due events, and record the outcomes."""
-        clock = asyncio.get_running_loop().time
+        clock = self._clock.monotonic
         began, outcomes, noted = clock(), dict[str, Outcome](), False
         try:
             with self._store.view() as view:
-                due = deliveries.due(view, hook, self._now(), BATCH_MAX)
+                due = deliveries.due(view, hook, self._clock.now(), BATCH_MAX)
             for row in due:
                 await self._throttle()
                 try:
                     outcome = await self._send(hook, row)
                 except Exception as error:  # count the attempt, or this event blocks the queue
                     self._delivery_error = error
-                    outcome = Outcome(at=self._now(), took_ms=0, jitter=0.5, error="internal error")
+                    outcome = Outcome(
+                        at=self._clock.now(), took_ms=0, jitter=0.5, error="internal error"
+                    )
                 outcomes[row.id] = outcome
                 if not outcome.good:
                     self._back_off(key, outcome)
@@ -186,7 +190,9 @@ class WebhookSender:
                 self._backoffs.pop(key, None)
                 if clock() - began >= BATCH_S:
                     break
-            await self._store.transact(deliveries.record_attempts, *key, outcomes, self._now())
+            await self._store.transact(
+                deliveries.record_attempts, *key, outcomes, self._clock.now()
+            )
             noted = True
         except ClusterError as error:
             _log().warning(
@@ -213,15 +219,15 @@ class WebhookSender:
         before = self._backoffs.get(key, (0.0, BACKOFF_S / 2))[1]
         asked = outcome.retry_after.total_seconds() if outcome.retry_after else 0.0
         rest = min(before * 2, BACKOFF_MAX_S)
-        until = asyncio.get_running_loop().time() + max(rest, asked)
+        until = self._clock.monotonic() + max(rest, asked)
         self._backoffs[key] = (until, rest)
 
     async def _send(self, hook: Hook, row: Delivery) -> Outcome:
         """Attempt one delivery. Failures are returned as outcomes."""
-        began, at = asyncio.get_running_loop().time(), self._now()
+        began, at = time.perf_counter(), self._clock.now()
 
         def outcome(**what: object) -> Outcome:
-            took = int((asyncio.get_running_loop().time() - began) * 1000)
+            took = int((time.perf_counter() - began) * 1000)
             return Outcome(at=at, took_ms=took, jitter=random.random(), **what)  # type: ignore[arg-type]
 
         with self._store.view() as view:
@@ -249,7 +255,7 @@ class WebhookSender:
                     retry_after=_retry_after(response, at),
                 )
         except TimeoutError:
-            return outcome(error=f"no response within {TIME_S:.0f} s")
+            return outcome(error=f"no response within {self._time_s:.0f} s")
         except NotAllowed:
             return outcome(error=NOT_PUBLIC)
         except (ClientError, OSError, ValueError) as error:

@@ -12,13 +12,13 @@ from hexhub import schema as s
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.cached_files import with_path
 from hexhub.formats.checksum import sha256
-from tests.aged_hub.nodes import until
 from tests.aged_hub.site import Site
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.support import aged_hub as aged
 from tests.support.aged_hub import ADMIN, LARGE_ORG
 from tests.support.origins import Origin
+from tests.support.polling import eventually
 from tests.support.source_registry import Registry
 
 CONFIGURED = "configured"
@@ -89,7 +89,7 @@ async def retry_email(site: Site) -> None:
     mailbox.refuse = "550 no such user"
     try:
         await site.api("POST", f"/users/{aged.member(1)}/reset", key=None)
-        await until(
+        await eventually(
             lambda: any(row.error and row.to == address for row in site.rows(s.Mail)),
             "the email has failed",
         )
@@ -127,7 +127,9 @@ async def change_mirror(site: Site) -> None:
     tarball = f"tarballs/{MIRRORED}-1.4.0.tar"
 
     async def wait_for_rows(count: int) -> None:
-        await until(lambda: site.count(s.CachedFile, tarball) == count, f"{count} file is cached")
+        await eventually(
+            lambda: site.count(s.CachedFile, tarball) == count, f"{count} file is cached"
+        )
 
     async def fetch() -> None:
         release = {"name": MIRRORED, "version": "1.4.0"}
@@ -142,7 +144,7 @@ async def change_mirror(site: Site) -> None:
     await site.operator("POST", "/mirror/evict", {"path": tarball}, writes=False)
     await wait_for_rows(0)
     data = (await site.services.upstream.nobody.get(f"/{tarball}")).body
-    at = f"{site.node.clock():%Y-%m-%dT%H:%M:%SZ}"
+    at = f"{site.node.clock.now():%Y-%m-%dT%H:%M:%SZ}"
     await site.operator("POST", f"/mirror/bring?path={tarball}&at={at}", data, writes=False)
     await wait_for_rows(1)
     await site.form(f"/admin/kept/{MIRRORED}/forget", {"version": "1.4.0"})

@@ -10,11 +10,12 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
 from hexhub import schema as s
-from tests.aged_hub.nodes import Node, until
+from tests.aged_hub.nodes import Node
 from tests.aged_hub.site import Site
 from tests.end_to_end.minio import Minio
 from tests.ports import free_ports
 from tests.support import aged_hub as aged
+from tests.support.polling import eventually
 
 NEW_SECRET = "fedcba9876543210" * 4
 
@@ -83,10 +84,12 @@ async def change_membership(site: Site) -> None:
     async def reopening(other: Site, request) -> None:
         opened = other.node.opened
         await request
-        await until(lambda: other.node.opened > opened, "the node has reopened")
+        await eventually(lambda: other.node.opened > opened, "the node has reopened")
 
     async def is_member(other: Site) -> None:
-        await until(lambda: other.node.hub.store.applied >= first.hub.store.applied, "it caught up")
+        await eventually(
+            lambda: other.node.hub.store.applied >= first.hub.store.applied, "it caught up"
+        )
         assert other.count(s.Release) == site.count(s.Release)
 
     async with AsyncExitStack() as stack:
@@ -107,9 +110,9 @@ async def change_membership(site: Site) -> None:
         for path in ("/cluster/drain", "/cluster/undrain"):
             await second.operator("POST", path, writes=False)
         await site.operator("POST", "/cluster/transfer", {"to": "second"}, writes=False)
-        await until(lambda: second.node.hub.node.leading, "the second node leads")
+        await eventually(lambda: second.node.hub.node.leading, "the second node leads")
         await second.operator("POST", "/cluster/transfer", {}, writes=False)
-        await until(lambda: first.hub.node.leading, "the first node leads")
+        await eventually(lambda: first.hub.node.leading, "the first node leads")
         await reopening(second, second.operator("POST", "/cluster/leave"))
         await reopening(second, second.operator("POST", "/cluster/init", writes=False))
 
@@ -129,7 +132,7 @@ async def change_membership(site: Site) -> None:
         fourth = await start("fourth")
         await reopening(fourth, fourth.operator("POST", "/cluster/join", target, writes=False))
         await is_member(fourth)
-        await until(lambda: len(first.hub.node.voters()) == 2, "the fourth node votes")
+        await eventually(lambda: len(first.hub.node.voters()) == 2, "the fourth node votes")
     await first.stop()
     await site.offline_command("cluster recover", "--discard-others", "fourth")
     await first.start()

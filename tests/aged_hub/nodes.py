@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import replace
@@ -20,22 +20,16 @@ from hexhub.metrics.page import Metrics
 from hexhub.node import app, background_tasks, serving
 from hexhub.node.reloading import SettingsReloader
 from hexhub.task_runner import Task
+from hexhub.timings import Timings
 from tests.aged_hub.ledger import Ledger
-from tests.hexhub.hubs import Clock, quiet_log
+from tests.hexhub.hubs import quiet_log
+from tests.support.clock import ManualClock
+from tests.support.polling import eventually
 
 PATIENCE_S = 300.0
 FAST_HASHER = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
 
 _node: ContextVar[Node] = ContextVar("node")
-
-
-async def until(holds: Callable[[], object], what: str) -> None:
-    try:
-        async with asyncio.timeout(PATIENCE_S):
-            while not holds():  # noqa: ASYNC110 - there is no event to wait for
-                await asyncio.sleep(0.02)
-    except TimeoutError:
-        raise AssertionError(f"timed out waiting until {what}") from None
 
 
 class Node:
@@ -45,7 +39,7 @@ class Node:
         self.folder, self.ledger = folder, ledger
         self.settings = {**settings, "DATA_DIR": str(folder / "data")}
         self.url = f"http://127.0.0.1:{settings['PORT']}"
-        self.clock = Clock()
+        self.clock = ManualClock(Timings())
         self.faults: list[str] = []
         self.hub: Hub
         self.opened = 0
@@ -62,7 +56,7 @@ class Node:
     async def start(self) -> None:
         opened, self._stop = self.opened, asyncio.Event()
         task = self._serving = asyncio.create_task(self._serve())
-        await until(lambda: self.opened > opened or task.done(), "the node serves")
+        await eventually(lambda: self.opened > opened or task.done(), "the node serves")
         if task.done():
             await self.stop()
 
@@ -113,7 +107,7 @@ class Node:
         for task in self._tasks.values():
             task.wake.set()
         for name, runs in wanted.items():
-            await until(lambda n=name, r=runs: self._ended[n] >= r, f"the task {name} has run")
+            await eventually(lambda n=name, r=runs: self._ended[n] >= r, f"the task {name} has run")
         await asyncio.sleep(0.05)  # the runner records a failure after the step has ended
         failed = {
             name: each.last_error
@@ -131,7 +125,7 @@ def instrumented() -> Iterator[None]:
     @asynccontextmanager
     async def open_hub(*arguments, **options) -> AsyncIterator[Hub]:
         node = _node.get()
-        async with app.open_hub(*arguments, now=node.clock, **options) as hub:
+        async with app.open_hub(*arguments, clock=node.clock, **options) as hub:
             hub.store.on_proposal = node.ledger.record_proposal
             hub.auth.passwords._hasher = FAST_HASHER
             node.hub = hub

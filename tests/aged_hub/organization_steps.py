@@ -104,7 +104,7 @@ async def accept_advisories(site: Site) -> None:
     await site.operator("POST", "/advisories", {"advisories": [advisory]})
     await site.node.run_tasks()
     assert all(row.known for row in site.rows(s.ProjectFindings))
-    until = (site.node.clock() + timedelta(days=30)).date().isoformat()
+    until = (site.node.clock.now() + timedelta(days=30)).date().isoformat()
     terms, project = {"reason": "Not reachable", "expires_on": until}, f"{ORG}/projects/service_2"
     for send, path in (
         (site.api, f"{ORG}/accepted-advisories/NEW-1"),

@@ -153,7 +153,7 @@ async def run(
             for steps in scenarios:
                 await asyncio.to_thread(shutil.copytree, template, copy)
                 node = nodes.Node(copy, settings, ledger)
-                services.sso.now = node.clock
+                services.sso.now = node.clock.now
                 try:
                     await node.start()
                     site = Site(node, size, services, session)

@@ -15,13 +15,14 @@ from aiohttp import ClientSession, ClientTimeout, UnixConnector
 
 from hexhub import schema as s
 from hexhub.local import control_socket
-from tests.aged_hub.nodes import PATIENCE_S, Node, until
+from tests.aged_hub.nodes import PATIENCE_S, Node
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.cli import commands
 from tests.hexhub.hubs import Answer, Person, TestHub
 from tests.hexhub.mail.servers import Mailbox
 from tests.support import aged_hub as aged
 from tests.support.issuer import TestIssuer
+from tests.support.polling import eventually
 from tests.support.provider import TestProvider
 from tests.support.receiver import Receiver
 
@@ -166,7 +167,7 @@ class Site:
 
     async def admin(self) -> Browser:
         """The administrator's browser, which must have authenticated recently."""
-        now = self.node.clock()
+        now = self.node.clock.now()
         if self._admin is None or (now - self._signed_in).total_seconds() > 120:
             self._admin, self._signed_in = await self.sign_in(aged.ADMIN), now
         return self._admin
@@ -215,14 +216,16 @@ class Site:
             to = (at for at, recipients in enumerate(mailbox.recipients) if address in recipients)
             return [(at, link) for at in to for link in pattern.findall(mailbox.part(at, "plain"))]
 
-        await until(find, f"{address} receives a link to {path}")
+        await eventually(find, f"{address} receives a link to {path}")
         at, link = find()[-1]
         mailbox.recipients[at] = []
         return link
 
     async def finish_jobs(self) -> None:
         """Wait for the jobs and batched operations. None may fail."""
-        await until(lambda: all(job.ended_at for job in self.rows(s.Job)), "the jobs have ended")
+        await eventually(
+            lambda: all(job.ended_at for job in self.rows(s.Job)), "the jobs have ended"
+        )
         failed = [job for job in self.rows(s.Job) if job.state == "failed" or job.failed]
         assert not failed, failed
 

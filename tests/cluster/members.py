@@ -3,24 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from cluster import ClusterError, Node, NodeSettings, Record, Schema
 from cluster.discovery import Fixed, Peer
 from tests.cluster import tables
+from tests.support.polling import eventually
 
 SECRET = b"the secret of the tests' cluster"
 SECONDS = 120.0
 """How long something may take that does happen: a busy machine is no fault of the store's."""
-
-
-async def until(holds: Callable[[], bool], seconds: float = SECONDS) -> None:
-    """Wait for something to become true; fail when it does not."""
-    async with asyncio.timeout(seconds):
-        while not holds():  # noqa: ASYNC110  what holds is decided by other threads
-            await asyncio.sleep(0.01)
 
 
 def get(node: Node, record: type[Record], *key: str) -> Any:
@@ -57,7 +50,7 @@ class Members:
         node = await self.open(name, **more)
         await node.join(target.address)
         node = await self.reopen(name, **more)
-        await until(lambda: node.raft.standing)
+        await eventually(lambda: node.raft.standing)
         return node
 
     async def three(self, **more: Any) -> tuple[Node, Node, Node]:
@@ -67,12 +60,12 @@ class Members:
         c = await self.join("c", a, **more)
         for node in (a, b, c):
             await node.store.barrier()
-            await until(lambda node=node: len(node.raft.peers.reachable()) == 2)  # type: ignore[misc]
+            await eventually(lambda node=node: len(node.raft.peers.reachable()) == 2)  # type: ignore[misc]
         return a, b, c
 
     async def leader(self, *nodes: Node) -> Node:
         """Whoever of these leads, once one does."""
-        await until(lambda: any(node.raft.ready for node in nodes))
+        await eventually(lambda: any(node.raft.ready for node in nodes))
         return next(node for node in nodes if node.raft.ready)
 
     async def close(self) -> None:
@@ -93,7 +86,7 @@ class Seen:
     async def rounds(self, count: int) -> None:
         """Until those who look for a cluster have looked so many times more, together."""
         enough = self.asked + count
-        await until(lambda: self.asked >= enough)
+        await eventually(lambda: self.asked >= enough)
 
     async def close(self) -> None: ...
 

@@ -11,8 +11,9 @@ import pytest
 from cluster import ClusterError, DiskFull, Node, Transaction, compaction, settings
 from cluster.files import used_bytes
 from tests.cluster.conftest import OpenNode
-from tests.cluster.members import Members, until, written
+from tests.cluster.members import Members, written
 from tests.cluster.tables import Note, put
+from tests.support.polling import eventually
 
 LARGE = os.urandom(3000).hex()
 COUNT = 500
@@ -60,7 +61,7 @@ async def test_room_comes_back_while_others_write_and_a_view_goes_on(
     current = tmp_path / "data/state/CURRENT"
     with node.store.view() as view:
         compacting = asyncio.create_task(node.compact())
-        await until(lambda: current.read_text() != "1")
+        await eventually(lambda: current.read_text() != "1")
         assert len(list(view.scan(Note, "large"))) == 15
     before, after = await compacting
     stop.set()
@@ -95,7 +96,7 @@ async def test_it_is_done_by_itself_after_a_snapshot_when_much_is_free(
     for start in range(15, COUNT, 50):
         await node.store.transact(drop, start, start + 50)
     await node.snapshot()
-    await until(lambda: (tmp_path / "data/state/CURRENT").read_text() != "1")
+    await eventually(lambda: (tmp_path / "data/state/CURRENT").read_text() != "1")
     await node.store.transact(put, Note(shelf="a", title="b"))
     assert titles(node, "a") == ["b"]
     assert node.figures().tables < 2 << 20

@@ -12,8 +12,9 @@ import pytest
 from cluster import ClusterError, Damaged, damaged_tables, disk, file_check, restore, snapshots
 from cluster.export import Exporter
 from tests.cluster.damage import PAGE, change_value, snapshot_file, state_file, zero_pages
-from tests.cluster.members import get, until
+from tests.cluster.members import get
 from tests.cluster.tables import Counter, Note, increment, put
+from tests.support.polling import eventually
 
 ROW = b"row-0100-text"
 
@@ -180,7 +181,7 @@ async def test_automatic_compaction_does_not_use_a_damaged_snapshot(
     verdicts = iter([True])
     monkeypatch.setattr("cluster.raft.should_compact", lambda *sizes: next(verdicts, False))
     node = await open_node()
-    await until(lambda: not damaged.exists())
+    await eventually(lambda: not damaged.exists())
     assert_intact(node)
     assert sorted(path.name for path in (data / "state").iterdir()) == ["1", "CURRENT"]
 
@@ -224,7 +225,7 @@ async def behind(members):
             await node.store.transact(increment, "c")
     for node in (a, b):
         await node.snapshot()
-        await until(lambda node=node: node.raft.journal.first_index > c.store.applied)
+        await eventually(lambda node=node: node.raft.journal.first_index > c.store.applied)
     return a, b, lambda **more: members.open("c", bind=c.address, **more)
 
 
@@ -233,11 +234,11 @@ async def test_a_follower_rejects_a_snapshot_of_damaged_tables(behind):
     for node in (a, b):
         node.raft.snapshots.meta = damage_with_matching_digest(node.settings.directory)
     c = await start()
-    await until(lambda: "is damaged" in c.integrity.transfer_failure)
+    await eventually(lambda: "is damaged" in c.integrity.transfer_failure)
     assert get(c, Counter, "c") is None
     for node in (a, b):
         await node.integrity.verify_snapshot()
-    await until(lambda: get(c, Counter, "c") is not None)
+    await eventually(lambda: get(c, Counter, "c") is not None)
     assert_intact(c)
 
 
@@ -246,7 +247,7 @@ async def test_a_leader_replaces_its_deleted_snapshot(behind):
     for node in (a, b):
         snapshot_file(node.settings.directory).unlink()
     c = await start()
-    await until(lambda: get(c, Counter, "c") is not None)
+    await eventually(lambda: get(c, Counter, "c") is not None)
     assert_intact(c)
 
 
@@ -269,9 +270,9 @@ async def test_a_failed_transfer_is_retried(behind, monkeypatch, fault, pieces):
         else:
             full.setattr("cluster.settings.NodeSettings.room", lambda self, size=0: bool(freed))
         c = await start()
-        await until(lambda: "space" in c.integrity.transfer_failure)
+        await eventually(lambda: "space" in c.integrity.transfer_failure)
     freed.append(True)
     await a.store.transact(put, Note(shelf="later", title="t"))
-    await until(lambda: get(c, Note, "later", "t") is not None)
+    await eventually(lambda: get(c, Note, "later", "t") is not None)
     assert_intact(c)
     assert not c.integrity.transfer_failure

@@ -4,8 +4,9 @@ import pytest
 
 from cluster import NotJoined, markers
 from cluster.discovery import Peer
-from tests.cluster.members import Seen, get, peers_of, until
+from tests.cluster.members import Seen, get, peers_of
 from tests.cluster.tables import Counter, increment
+from tests.support.polling import eventually
 
 
 async def test_a_node_that_left_is_a_former_member_until_it_joins(members):
@@ -37,10 +38,10 @@ async def test_discovery_ignores_a_former_member(members):
     b = await members.reopen("b")
     seen = Seen(b)
     c = await members.open("c", clustering=True, discovery=seen, expect=3)
-    await until(lambda: bool(c.waits_for) or c.has_cluster)
+    await eventually(lambda: bool(c.waits_for) or c.has_cluster)
     assert c.waits_for == "3 fresh nodes, found c"
     seen.found = peers_of(a, b)
-    await until(lambda: c.has_cluster and get(c, Counter, "c") is not None)
+    await eventually(lambda: c.has_cluster and get(c, Counter, "c") is not None)
 
 
 @pytest.mark.parametrize("listed_by", ["name", "address"])
@@ -58,10 +59,10 @@ async def test_discovery_does_not_join_the_new_cluster_of_a_former_member_by_mis
         Peer("a", "localhost", a.address[1]) if listed_by == "name" else Peer("", *a.address)
     )
     c = await members.open("c", clustering=True, discovery=seen)
-    await until(lambda: "a response from" in c.waits_for or c.has_cluster)
+    await eventually(lambda: "a response from" in c.waits_for or c.has_cluster)
     assert not c.has_cluster
     seen.found[1] = Peer("not_started_yet", "127.0.0.2", a.address[1])
-    await until(lambda: c.has_cluster)
+    await eventually(lambda: c.has_cluster)
 
 
 async def test_a_removed_node_remembers_its_removal_until_it_starts_a_new_cluster(
@@ -73,7 +74,7 @@ async def test_a_removed_node_remembers_its_removal_until_it_starts_a_new_cluste
     await c.close()
     await a.remove("c")
     c = await members.open("c")
-    await until(lambda: c.former_member)
+    await eventually(lambda: c.former_member)
     await a.close()
     await b.close()
     c = await members.reopen("c")
@@ -86,11 +87,11 @@ async def test_a_removed_node_remembers_its_removal_until_it_starts_a_new_cluste
 async def test_a_misreported_removal_is_corrected(members, monkeypatch):
     monkeypatch.setattr("cluster.node.LOST_SECONDS", 0.3)
     b = await members.join("b", await members.open("a"))
-    await until(lambda: b.raft.quorum)
+    await eventually(lambda: b.raft.quorum)
     markers.write(b.settings.directory, markers.FORMER_MEMBER, b.raft.member)
     b = await members.reopen("b", bind=b.address)
     assert b.former_member
-    await until(lambda: not b.former_member)
+    await eventually(lambda: not b.former_member)
     assert markers.read(b.settings.directory, markers.FORMER_MEMBER) is None
 
 
@@ -98,10 +99,10 @@ async def test_leadership_moves_to_a_member_that_is_not_drained(members):
     a, b, c = await members.three()
     await b.drain()
     await a.drain()
-    await until(lambda: c.raft.ready)
+    await eventually(lambda: c.raft.ready)
     assert await a.store.transact(increment, "c") == 1
     await c.drain()
     await b.undrain()
-    await until(lambda: b.raft.ready)
+    await eventually(lambda: b.raft.ready)
     assert (await members.reopen("a")).drained
     assert not (await members.reopen("b")).drained

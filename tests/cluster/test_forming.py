@@ -9,8 +9,9 @@ import pytest
 from cluster import Node, NoLeader, forming, recover, recovery
 from cluster.discovery import Discovery, Peer
 from cluster.promises import load_promise, save_promise
-from tests.cluster.members import Members, Seen, get, known, peers_of, until
+from tests.cluster.members import Members, Seen, get, known, peers_of
 from tests.cluster.tables import Counter, increment
+from tests.support.polling import eventually
 
 
 @pytest.fixture(autouse=True)
@@ -32,12 +33,12 @@ async def test_three_fresh_nodes_form_one_cluster(members: Members) -> None:
     with pytest.raises(NoLeader):
         _ = nodes[0].raft
     seen.found = peers_of(*nodes)
-    await until(lambda: all(joined(node) for node in nodes))
+    await eventually(lambda: all(joined(node) for node in nodes))
     assert len({node.status().cluster for node in nodes}) == 1
     assert {member.name for member in nodes[0].members()} == {"a", "b", "c"}
     assert await nodes[1].store.transact(increment, "c") == 1
     one = Counter(name="c", value=1)  # who has just met the others may show it a moment later
-    await until(lambda: all(get(node, Counter, "c") == one for node in nodes))
+    await eventually(lambda: all(get(node, Counter, "c") == one for node in nodes))
 
 
 async def test_nodes_form_a_cluster_when_discovery_returns_their_host_names(
@@ -46,7 +47,7 @@ async def test_nodes_form_a_cluster_when_discovery_returns_their_host_names(
     seen = Seen()
     nodes = [await fresh(members, name, seen, expect=2) for name in ("a", "b")]
     seen.found = [Peer(node.settings.name, "localhost", node.address[1]) for node in nodes]
-    await until(lambda: all(map(joined, nodes)) or "found a, b" in nodes[0].waits_for)
+    await eventually(lambda: all(map(joined, nodes)) or "found a, b" in nodes[0].waits_for)
     assert all(map(joined, nodes))
 
 
@@ -54,7 +55,7 @@ async def test_too_few_fresh_nodes_form_nothing(members: Members) -> None:
     seen = Seen()
     nodes = [await fresh(members, name, seen) for name in ("a", "b")]
     seen.found = peers_of(*nodes)
-    await until(lambda: all(node.status().lacks == 1 for node in nodes))
+    await eventually(lambda: all(node.status().lacks == 1 for node in nodes))
     await seen.rounds(6)
     assert [node.status().role for node in nodes] == ["joining", "joining"]
     assert "3 fresh nodes" in nodes[0].status().waits_for
@@ -65,7 +66,7 @@ async def test_a_fresh_node_joins_what_is_there_whatever_it_expects(members: Mem
     a = await members.open("a")
     await a.store.transact(increment, "c")
     b = await fresh(members, "b", known(a), expect=2)
-    await until(lambda: joined(b))
+    await eventually(lambda: joined(b))
     assert b.status().cluster == a.status().cluster
     assert get(b, Counter, "c").value == 1
 
@@ -78,7 +79,7 @@ async def test_who_has_promised_to_one_promises_to_no_other(members: Members) ->
     c = await members.reopen("c", clustering=True, expect=3, discovery=seen)
     b = await fresh(members, "b", seen, expect=2)
     seen.found = peers_of(b, c)
-    await until(lambda: "promises" in b.status().waits_for)
+    await eventually(lambda: "promises" in b.status().waits_for)
     await seen.rounds(6)
     assert load_promise(c.settings.directory) == "a"
     assert b.status().role == c.status().role == "joining"
@@ -114,7 +115,7 @@ async def test_who_is_refused_again_and_again_says_why_once(
     seen = Seen(a)
     b = await members.open("b", secret=secret, clustering=True, expect=2, discovery=seen)
     where = "{}:{}".format(*a.address)
-    await until(lambda: where in b.status().refused)
+    await eventually(lambda: where in b.status().refused)
     assert "different cluster secret" in b.status().refused[where]
     await seen.rounds(3)
     said = [record for record in caplog.records if "no link with" in record.getMessage()]
@@ -122,16 +123,16 @@ async def test_who_is_refused_again_and_again_says_why_once(
     assert said[0].levelname == "WARNING"
     assert a.status().refused == {}
     await a.close()
-    await until(lambda: b.status().refused == {})
+    await eventually(lambda: b.status().refused == {})
 
 
 async def test_a_fresh_node_does_not_choose_between_two_clusters(members: Members) -> None:
     a, other = await members.open("a"), await members.open("other")
     b = await fresh(members, "b", known(a, other), expect=1)
-    await until(lambda: b.has_cluster or "different ones" in b.waits_for)
+    await eventually(lambda: b.has_cluster or "different ones" in b.waits_for)
     assert not b.has_cluster
     await other.close()
-    await until(lambda: joined(b))
+    await eventually(lambda: joined(b))
     assert b.status().cluster == a.status().cluster
 
 
@@ -143,7 +144,7 @@ async def test_a_fresh_node_ignores_the_survivor_of_a_recovered_cluster(members:
     recover(a.settings.directory, name="a")
     a, b = await members.open("a"), await members.open("b")
     c = await fresh(members, "c", known(a, b))
-    await until(lambda: joined(c) or "different ones" in c.waits_for)
+    await eventually(lambda: joined(c) or "different ones" in c.waits_for)
     assert c.status().cluster == a.status().cluster
 
 

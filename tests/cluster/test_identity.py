@@ -23,9 +23,10 @@ from cluster.connection_manager import ADDRESSES, AddressBook
 from cluster.membership import SERVICE as MEMBERS
 from cluster.raft_connections import RaftConnection
 from cluster.streams import RAFT
-from tests.cluster.members import Members, Seen, peers_of, until, written
+from tests.cluster.members import Members, Seen, peers_of, written
 from tests.cluster.tables import Counter
 from tests.ports import free_port
+from tests.support.polling import eventually
 
 
 @pytest.fixture(autouse=True)
@@ -67,11 +68,13 @@ async def roll_back(members: Members, *saved: str) -> list[Node]:
 async def resynchronized(members: Members, name: str, **more: Any) -> Node:
     """Wait until a member stops serving, and reopen it as an application does."""
     node = members.nodes[name]
-    await until(node.reopen_requested.is_set)
+    await eventually(node.reopen_requested.is_set)
     assert "resynchronizing" in node.status().suspended
     assert not any((node.lease_valid(), node.allows_stale_reads(), node.status().quorum))
     node = await restart(members, name, **more)
-    await until(lambda: node.lease_valid() and not (members.root / name / resync.MARKER).exists())
+    await eventually(
+        lambda: node.lease_valid() and not (members.root / name / resync.MARKER).exists()
+    )
     await node.store.barrier()
     return node
 
@@ -94,12 +97,14 @@ async def test_a_copy_of_a_running_voter_is_rejected(members, name, moved):
     await save(members, "b")
     b = members.nodes["b"]
     await put(b, "before")
-    await until(lambda: all(len(each.raft.peers.reachable()) == 2 for each in (a, b, c)))
+    await eventually(lambda: all(len(each.raft.peers.reachable()) == 2 for each in (a, b, c)))
     addresses = [each.address for each in a.members()]
 
     copy = await start_copy(members, "b", name, moved=moved)
-    await until(lambda: "another process is running as the member b" in copy.suspended)
-    await until(lambda: all(list(each.status().duplicates.values()) == ["b"] for each in (a, c)))
+    await eventually(lambda: "another process is running as the member b" in copy.suspended)
+    await eventually(
+        lambda: all(list(each.status().duplicates.values()) == ["b"] for each in (a, c))
+    )
     with pytest.raises(NoLeader):
         await copy.store.transact(lambda tx: tx.put(Counter(name="copy", value=1)))
     with pytest.raises(LinkRefused):
@@ -120,9 +125,9 @@ async def test_a_copy_of_a_sole_voter_does_not_take_its_replica(members, moved):
     await save(members, "a")
     a = members.nodes["a"]
     await put(a, "one")
-    await until(lambda: replica.lease_valid() and "one" in names(replica))
+    await eventually(lambda: replica.lease_valid() and "one" in names(replica))
     copy = await start_copy(members, "a", "a", moved=moved)
-    await until(lambda: bool(copy.suspended and replica.status().duplicates))
+    await eventually(lambda: bool(copy.suspended and replica.status().duplicates))
     assert not copy.leading
     await put(a, "two")
     await replica.store.barrier()
@@ -136,7 +141,7 @@ async def test_a_renamed_copy_does_not_replace_a_stopped_member(members):
     shutil.copytree(members.root / "b", members.root / "b.saved")
     copy = await start_copy(members, "b", "staging")
     assert "belongs to the member b" in copy.suspended
-    await until(lambda: bool(a.status().duplicates))
+    await eventually(lambda: bool(a.status().duplicates))
     await put(await restart(members, "b"), "one")
     assert (names(a), names(copy)) == ({"one"}, set())
 
@@ -155,7 +160,7 @@ async def test_a_copy_of_a_single_node_runs_under_another_name(members):
 async def test_a_member_returns_while_its_old_connection_is_half_open(members, monkeypatch):
     a = await members.open("a")
     replica = await members.join("r", a, replica=True)
-    await until(replica.lease_valid)
+    await eventually(replica.lease_valid)
     member, end, leaked = replica.raft.member, RaftConnection.end, []
     connections = set(replica.raft.carrier._connections.values())
 
@@ -168,7 +173,7 @@ async def test_a_member_returns_while_its_old_connection_is_half_open(members, m
     monkeypatch.setattr(RaftConnection, "end", power_cut)
     replica = await members.reopen("r")
     await put(a, "one")
-    await until(lambda: "one" in names(replica))
+    await eventually(lambda: "one" in names(replica))
     assert leaked
     assert (replica.raft.member, replica.suspended, a.status().duplicates) == (member, "", {})
     for socket in leaked:
@@ -185,7 +190,7 @@ async def test_a_replica_resynchronizes_after_all_voters_are_rolled_back(
     await put(a, "common")
     await save(members, *voters)
     await put(members.nodes["a"], "lost 1", "lost 2", "lost 3")
-    await until(lambda: "lost 3" in names(replica))
+    await eventually(lambda: "lost 3" in names(replica))
     member, applied = replica.raft.member, replica.store.applied
     if not replica_runs:
         await replica.close()
@@ -247,9 +252,9 @@ async def test_a_voter_rolled_back_to_a_single_node_resets_no_majority(members):
     c = await members.join("c", members.nodes["a"])
     await put(b, "one")
     [a] = await roll_back(members, "a")
-    await until(lambda: b.status().conflicts == c.status().conflicts == ("a",))
+    await eventually(lambda: b.status().conflicts == c.status().conflicts == ("a",))
     await put(b, "two")
-    await until(lambda: bool(a.status().conflicts))
+    await eventually(lambda: bool(a.status().conflicts))
     assert a.suspended == b.suspended == c.suspended == ""
     assert names(c) == {"one", "two"}
 
@@ -264,7 +269,7 @@ async def test_a_resynchronizing_voter_keeps_its_vote_and_abstains(members, monk
     with monkeypatch.context() as patch:
         patch.setattr(node_module.ConnectionManager, "register_link", lambda _, link: link.close())
         c = await restart(members, "c")
-        await until(lambda: c.has_cluster)
+        await eventually(lambda: c.has_cluster)
         await asyncio.gather(b.close(), c.close())
     c = await restart(members, "c")
     journal = c.raft.journal
@@ -273,11 +278,11 @@ async def test_a_resynchronizing_voter_keeps_its_vote_and_abstains(members, monk
         journal.getCurrentTerm(),
         journal.getVotedForNodeId(),
     ) == before
-    await until(lambda: a.raft.term >= before[1] + 2)  # it campaigns without success
+    await eventually(lambda: a.raft.term >= before[1] + 2)  # it campaigns without success
     assert not any((a.leading, c.leading))
 
     await restart(members, "b")
-    await until(lambda: not c.raft.abstains)
+    await eventually(lambda: not c.raft.abstains)
     assert names(c) == {"one"}
 
 
@@ -310,16 +315,16 @@ async def test_a_replica_follows_only_a_descendant_of_its_cluster(members, how):
 async def test_a_replica_whose_name_was_reused_reports_it(members):
     a = await members.open("a")
     old = await members.join("r", a, replica=True)
-    await until(old.lease_valid)
+    await eventually(old.lease_valid)
     await old.close()
-    await until(lambda: not a.raft.peers.reachable())
+    await eventually(lambda: not a.raft.peers.reachable())
     new = await members.join("r", a, replica=True, directory=members.root / "new")
     members.nodes["new"] = new
-    await until(lambda: new.lease_valid() and bool(a.raft.peers.reachable()))
+    await eventually(lambda: new.lease_valid() and bool(a.raft.peers.reachable()))
     old = await members.open("r")
-    await until(lambda: "a member named r already exists" in old.rejoin_refusal)
+    await eventually(lambda: "a member named r already exists" in old.rejoin_refusal)
     await new.close()
-    await until(lambda: old.lease_valid() and not old.rejoin_refusal)
+    await eventually(lambda: old.lease_valid() and not old.rejoin_refusal)
 
 
 async def test_a_renamed_single_node_forms_a_cluster_under_its_new_name(members):
@@ -355,7 +360,7 @@ async def test_a_node_that_was_never_added_leaves_without_its_namesake(members):
     await late.close()
     members.nodes["member"] = await members.join("b", a)
     late = await members.open("b", directory=members.root / "late")
-    await until(lambda: "a member named b already exists" in late.waits_for)
+    await eventually(lambda: "a member named b already exists" in late.waits_for)
     await late.leave()
     assert [each.name for each in a.members()] == ["a", "b"]
 
@@ -377,7 +382,7 @@ async def test_a_replica_ignores_a_staging_hub_on_its_network(members, resynchro
     assert not replica.suspended
 
     await put(await restart(members, "a"), "production")
-    await until(lambda: replica.has_cluster and "production" in names(replica))
+    await eventually(lambda: replica.has_cluster and "production" in names(replica))
 
 
 async def test_a_replica_ignores_an_older_copy_of_its_voter(members):
@@ -388,9 +393,9 @@ async def test_a_replica_ignores_an_older_copy_of_its_voter(members):
     seen.found = peers_of(await start_copy(members, "a", "staging"))
     await put(replica, "one", "two")
     await a.close()
-    await until(lambda: replica.cut_off and any(replica.raft.divergence.conflicts.values()))
+    await eventually(lambda: replica.cut_off and any(replica.raft.divergence.conflicts.values()))
     await seen.rounds(3)
     assert not replica.suspended
 
     await put(await restart(members, "a"), "production")
-    await until(lambda: "production" in names(replica))
+    await eventually(lambda: "production" in names(replica))

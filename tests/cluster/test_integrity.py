@@ -7,9 +7,9 @@ import pytest
 from cluster import Damaged, disk, file_check, integrity
 from cluster.integrity import Comparison
 from tests.cluster.damage import change_value, state_file, zero_pages
-from tests.cluster.members import until
 from tests.cluster.tables import Note, increment, put
 from tests.cluster.test_damage import ROW, fill
+from tests.support.polling import eventually
 
 
 async def test_equal_members_are_compared_without_a_write(members):
@@ -18,14 +18,14 @@ async def test_equal_members_are_compared_without_a_write(members):
     await a.store.transact(fill)
     await b.compact()
     await r.store.barrier()
-    await until(lambda: all(member.reachable for member in a.members()))
+    await eventually(lambda: all(member.reachable for member in a.members()))
     before = a.store.applied
     found = await a.integrity.compare()
     assert sorted(found.digests) == ["a", "b", "c", "r"]
     assert len(set(found.digests.values())) == 1
     assert found.index == before == a.store.applied
     for node in (a, b, c, r):
-        await until(lambda node=node: node.integrity.comparison == found)
+        await eventually(lambda node=node: node.integrity.comparison == found)
         assert (node.integrity.differing, node.integrity.not_compared) == ([], {})
 
 
@@ -63,7 +63,7 @@ async def test_a_changed_value_is_reported_until_it_is_found_equal(members, size
     await a.store.transact(put, Note(shelf="s", title="t", text=ROW.decode().rjust(size)))
     change_value(state_file(c.settings.directory), ROW, ROW.upper())
     assert (await a.integrity.compare()).differing == {"c"}
-    await until(lambda: b.integrity.differing == c.integrity.differing == ["c"])
+    await eventually(lambda: b.integrity.differing == c.integrity.differing == ["c"])
     await a.integrity.compare(lambda member: member.name != "c")
     assert a.integrity.differing == ["c"]
     change_value(state_file(c.settings.directory), ROW.upper(), ROW)

@@ -29,8 +29,9 @@ from cluster.membership import PROBE_FAILURES_MAX
 from cluster.membership_messages import Stands, decode_reply
 from cluster.snapshots import load
 from cluster.streams import FrameWriter
-from tests.cluster.members import SECONDS, Members, Seen, get, peers_of, until, written
+from tests.cluster.members import SECONDS, Members, Seen, get, peers_of, written
 from tests.cluster.tables import Counter, Note, increment, put
+from tests.support.polling import eventually
 
 
 async def test_a_single_node_with_data_becomes_the_first_of_three(members: Members) -> None:
@@ -110,7 +111,7 @@ async def test_a_member_that_only_the_leader_hears_is_waited_for_too(members: Me
             node.raft.carrier.drop(member)
 
         node.raft.call(cut_off)
-    await until(lambda: other.raft.member not in writer.raft.peers.reachable())
+    await eventually(lambda: other.raft.member not in writer.raft.peers.reachable())
     apply = other.raft.apply
 
     def slowly(index: int, entry: bytes) -> Any:
@@ -138,7 +139,7 @@ async def test_without_a_quorum_writes_fail_by_name_and_reads_go_on(
     await a.store.transact(increment, "c")
     await b.close()
     await c.close()
-    await until(lambda: not a.status().quorum)
+    await eventually(lambda: not a.status().quorum)
     monkeypatch.setattr("cluster.store.DEADLINE_SECONDS", 1.0)
     with pytest.raises((NoLeader, OutcomeUnknown)):
         await a.store.transact(increment, "c")
@@ -182,7 +183,7 @@ async def test_members_that_all_come_back_elsewhere_find_one_another(members: Me
     assert {node.address for node in moved}.isdisjoint(node.address for node in nodes)
     seen.found = peers_of(*moved)
     assert await written(moved[1], increment, "c") == 2
-    await until(lambda: all(len(node.raft.peers.reachable()) == 2 for node in moved))
+    await eventually(lambda: all(len(node.raft.peers.reachable()) == 2 for node in moved))
 
 
 async def test_the_founder_does_not_write_alone_when_it_comes_back_alone(
@@ -200,11 +201,11 @@ async def test_the_founder_does_not_write_alone_when_it_comes_back_alone(
 async def test_the_leader_can_be_moved(members: Members) -> None:
     a, b, c = await members.three()
     await (await members.leader(a, b, c)).transfer("b")
-    await until(lambda: b.raft.ready)
+    await eventually(lambda: b.raft.ready)
     await c.transfer("c")
-    await until(lambda: c.raft.ready)
+    await eventually(lambda: c.raft.ready)
     await a.transfer(None)
-    await until(lambda: a.raft.ready or b.raft.ready)
+    await eventually(lambda: a.raft.ready or b.raft.ready)
     with pytest.raises(NotJoined, match="no member is called x"):
         await a.transfer("x")
     assert await a.store.transact(increment, "c") == 1
@@ -215,7 +216,7 @@ async def test_a_member_leaves_and_begins_anew_alone(members: Members) -> None:
     await a.store.transact(increment, "c")
     for leaver, rest in ((c, [a, b]), (a, [b])):
         await leaver.leave()
-        await until(lambda rest=rest: len(rest[0].members()) == len(rest))  # type: ignore[misc]
+        await eventually(lambda rest=rest: len(rest[0].members()) == len(rest))  # type: ignore[misc]
         assert leaver.status().removed
         await written(rest[-1], increment, "c")
     c = await members.reopen("c")
@@ -231,7 +232,7 @@ async def test_a_removed_member_knows_that_it_is_out(
 ) -> None:
     a, b, c = await members.three()
     await a.remove("c")
-    await until(lambda: c.status().removed)
+    await eventually(lambda: c.status().removed)
     assert not c.status().quorum
     monkeypatch.setattr("cluster.store.DEADLINE_SECONDS", 1.0)
     with pytest.raises(NoLeader):
@@ -249,7 +250,7 @@ async def test_a_wiped_disk_is_another_member(members: Members) -> None:
     await a.remove("c")
     await wiped.join(a.address)
     c = await members.reopen("c", directory=members.root / "other")
-    await until(lambda: c.raft.standing)
+    await eventually(lambda: c.raft.standing)
     assert get(c, Counter, "c").value == 1
 
 
@@ -266,7 +267,7 @@ async def test_a_member_behind_the_journal_is_sent_a_snapshot(members: Members) 
         await node.snapshot()
     c = await members.open("c", bind=address)
     c.store.subscribe(heard.append)
-    await until(lambda: get(c, Counter, "c") == Counter(name="c", value=2))
+    await eventually(lambda: get(c, Counter, "c") == Counter(name="c", value=2))
     assert any(change.keys is None for change in heard)
     with c.store.view() as view:
         assert view.count(Note, "s") == 50
@@ -301,7 +302,7 @@ async def test_a_damaged_snapshot_is_taken_over_by_nobody_and_another_is_sent(
         await node.snapshot()
         garble(node)
     c = await members.open("c", bind=address)
-    await until(lambda: get(c, Counter, "c") == Counter(name="c", value=4))
+    await eventually(lambda: get(c, Counter, "c") == Counter(name="c", value=4))
     assert await c.store.transact(increment, "c") == 5
 
 
@@ -321,7 +322,7 @@ async def test_nobody_joins_with_a_damaged_snapshot_and_the_next_one_is_whole(
     assert [member.name for member in b.members()] == ["b"]
     await b.join(a.address)
     b = await members.reopen("b")
-    await until(lambda: b.raft.standing)
+    await eventually(lambda: b.raft.standing)
     assert get(b, Counter, "c") == Counter(name="c", value=1)
 
 
@@ -344,7 +345,7 @@ async def test_a_stalled_copy_is_abandoned_only_when_its_source_stops_responding
     monkeypatch.setattr(FrameWriter, "write", stalling_write)
     monkeypatch.setattr("cluster.membership.PROBE_SECONDS", 0.01)
     joining = asyncio.create_task(b.join(a.address))
-    await until(lambda: probes > PROBE_FAILURES_MAX or joining.done())
+    await eventually(lambda: probes > PROBE_FAILURES_MAX or joining.done())
     assert not joining.done()
     a.streams.suspended = "refuses new connections, and leaves the existing one open"
     with pytest.raises(TimeoutError, match="a stopped responding"):
@@ -378,7 +379,7 @@ async def test_pieces_of_a_snapshot_that_are_changed_or_lost_on_the_way_are_sent
 
     monkeypatch.setattr(snapshots, "_piece", spoil)
     c = await members.open("c", bind=address)
-    await until(lambda: get(c, Counter, "c") == Counter(name="c", value=2))
+    await eventually(lambda: get(c, Counter, "c") == Counter(name="c", value=2))
     assert len(spoiled) == 2
     with c.store.view() as view:
         assert view.count(Note, "s") == 20
@@ -400,7 +401,7 @@ async def test_a_revocation_waits_for_the_lease_of_a_member_that_is_cut_off(
     a, b, c = await members.three()
     leader = await members.leader(a, b, c)
     cut = next(node for node in (a, b, c) if node is not leader)
-    await until(cut.lease_valid)
+    await eventually(cut.lease_valid)
 
     isolate(cut)
     await leader.store.revoke(put, Note(shelf="s", title="revoked"))
@@ -413,7 +414,7 @@ async def test_who_is_cut_off_refuses_at_once_and_believes_what_it_knows_for_a_w
     a, b, c = await members.three(believe_seconds=SECONDS)
     leader = await members.leader(a, b, c)
     cut, other = (node for node in (a, b, c) if node is not leader)
-    await until(cut.lease_valid)
+    await eventually(cut.lease_valid)
     assert not any(node.cut_off or node.allows_stale_reads() for node in (a, b, c))
     revoked: list[int] = []
     other.store.on_revoked = revoked.append
@@ -421,7 +422,7 @@ async def test_who_is_cut_off_refuses_at_once_and_believes_what_it_knows_for_a_w
     assert other.stale_members(revoked.pop()) == {}
 
     isolate(cut)
-    await until(lambda: cut.cut_off)
+    await eventually(lambda: cut.cut_off)
     with monkeypatch.context() as patch:
         patch.setattr("cluster.store.DEADLINE_SECONDS", 10 * SECONDS)  # it does not wait for this
         for asked in (cut.store.barrier(), cut.store.transact(put, Note(shelf="s", title="no"))):
@@ -446,17 +447,17 @@ async def test_a_member_that_starts_alone_knows_how_long_ago_it_heard_the_others
 ) -> None:
     monkeypatch.setattr(contact, "START_SECONDS", 0.5)
     a, b, c = await members.three(believe_seconds=60)
-    await until((members.root / "a" / "contact").exists)
+    await eventually((members.root / "a" / "contact").exists)
     for node in (b, c):
         await node.close()
     a = await members.reopen("a", believe_seconds=60)
-    await until(lambda: a.cut_off)
+    await eventually(lambda: a.cut_off)
     assert a.allows_stale_reads()
     for heard_at in (time.time() - 100, time.time() + 100):  # long ago, or the clock was set back
         await a.close()
         os.utime(members.root / "a" / "contact", (heard_at, heard_at))
         a = await members.open("a", believe_seconds=60)
-        await until(lambda a=a: a.cut_off)  # type: ignore[misc]
+        await eventually(lambda a=a: a.cut_off)  # type: ignore[misc]
         assert not a.allows_stale_reads()
 
 

@@ -27,8 +27,9 @@ from cluster.handshake import Hello
 from cluster.journal import Journal
 from cluster.log_entries import VERSION
 from tests.cluster.conftest import OpenNode
-from tests.cluster.members import Members, get, until, written
+from tests.cluster.members import Members, get, written
 from tests.cluster.tables import put
+from tests.support.polling import eventually
 
 first = Schema(number=1)
 
@@ -317,15 +318,15 @@ async def test_several_members_write_raised_words_once_the_last_one_reads_them(
         nodes[at] = await members.reopen(name, schema=first, bind=nodes[at].address)
         await written(nodes[at], put, PersonWas(name=name))
     await nodes[0].transfer("a")
-    await until(lambda: nodes[0].raft.ready and len(nodes[0]._versions.hellos) == 2)
+    await eventually(lambda: nodes[0].raft.ready and len(nodes[0]._versions.hellos) == 2)
     await nodes[0]._raise_versions(nodes[0].raft)
     assert [node.store.entry_version for node in nodes] == [1, 1, 1], "c does not read them"
     older.remove("c")
     nodes[2] = await members.reopen("c", schema=first, bind=nodes[2].address)
-    await until(lambda: all(node.store.entry_version == 3 for node in nodes))
+    await eventually(lambda: all(node.store.entry_version == 3 for node in nodes))
     await written(nodes[2], put, PersonWas(name="c"))
     for node in nodes:
-        await until(lambda node=node: get(node, PersonWas, "c") is not None)  # type: ignore[misc]
+        await eventually(lambda node=node: get(node, PersonWas, "c") is not None)  # type: ignore[misc]
         assert node.raft.journal[-1][0][:2] == bytes([0, 3])
     with pytest.raises(NotJoined, match=r"written in version 3, d .* reads up to 1"):
         await members.join("d", nodes[0], schema=first)
@@ -348,7 +349,7 @@ async def test_several_members_are_migrated_once_when_the_last_one_knows_how(
             await written(nodes[at], put, Person(name=f"During {name}"))
             await nodes[at].store.barrier()
             assert get(nodes[at], Person, "Ann") is not None, "it is too early"
-    await until(lambda: all(get(node, Person, "ann") is not None for node in nodes))
+    await eventually(lambda: all(get(node, Person, "ann") is not None for node in nodes))
     for node in nodes:
         check(node)
         assert [get(node, Person, f"during {name}").name for name in "ab"]
@@ -382,5 +383,5 @@ async def test_an_old_member_that_missed_the_migration_is_refused(members):
     assert await migrate._propose(a.store, (), (), 2, shape)
     await b.store.barrier()
     c = await members.open("c", schema=first, bind=c.address)
-    await until(lambda: any("upgrade c" in why for why in c.status().refused.values()))
+    await eventually(lambda: any("upgrade c" in why for why in c.status().refused.values()))
     assert (c.store.schema_number, c.status().quorum) == (1, False)

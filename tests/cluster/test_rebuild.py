@@ -7,9 +7,9 @@ import pytest
 
 from cluster import Damaged, NotJoined
 from tests.cluster.damage import change_value, state_file, zero_pages
-from tests.cluster.members import until
 from tests.cluster.tables import increment
 from tests.cluster.test_damage import ROW, assert_intact, fill
+from tests.support.polling import eventually
 
 
 async def lose_tables(node):
@@ -27,7 +27,7 @@ async def test_lost_tables_come_from_the_leader_and_only_the_last_files_stay(mem
     for _ in range(2):
         await lose_tables(c)
         c = await members.open("c", bind=c.address)
-        await until(lambda c=c: c.has_cluster and c.lease_valid() and not c.raft.abstains)
+        await eventually(lambda c=c: c.has_cluster and c.lease_valid() and not c.raft.abstains)
         assert_intact(c)
     assert c.raft.member == member
     [reason] = c.set_aside().values()
@@ -71,8 +71,8 @@ async def test_a_differing_leader_is_rebuilt_and_is_no_source(members):
     await a.rebuild()
     assert a.reopen_requested.is_set()
     a = await members.reopen("a", bind=a.address)
-    await until(lambda: a.has_cluster and a.lease_valid())
+    await eventually(lambda: a.has_cluster and a.lease_valid())
     assert_intact(a)
-    await until(lambda: all(member.reachable for member in c.members()))
+    await eventually(lambda: all(member.reachable for member in c.members()))
     await c.integrity.compare()
     assert (c.integrity.differing, c.integrity.not_compared) == ([], {})

@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from cluster import Damaged, DataInUse, LinkRefused, NotJoined, recover
-from tests.cluster.members import Members, get, until
+from tests.cluster.members import Members, get
 from tests.cluster.tables import Counter, increment
+from tests.support.polling import eventually
 
 
 async def test_one_member_goes_on_alone_and_refuses_the_old_ones(members: Members) -> None:
@@ -34,7 +35,7 @@ async def test_one_member_goes_on_alone_and_refuses_the_old_ones(members: Member
         await b.join(a.address)
     fresh = await members.join("d", a)
     assert get(fresh, Counter, "c").value == 3
-    await until(lambda: len(a.members()) == 2)
+    await eventually(lambda: len(a.members()) == 2)
 
 
 async def test_a_directory_without_data_is_not_recovered(tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ from cluster.files import replace_file
 from cluster.journal import Journal
 from tests.cluster.conftest import OpenNode
 from tests.cluster.tables import Counter, Note, increment, put
+from tests.support.polling import eventually
 
 Hand = Callable[[Path], None]
 
@@ -263,9 +264,7 @@ async def test_a_damaged_snapshot_that_is_not_needed_is_taken_anew(
     shorten(snapshot_file(data), 0.7)
     node = await open_node()
     assert len(titles(node)) == 5
-    async with asyncio.timeout(120):
-        while not list((data / "snapshots").glob("*.mdb")):  # noqa: ASYNC110
-            await asyncio.sleep(0.02)
+    await eventually(lambda: list((data / "snapshots").glob("*.mdb")))
     await node.close()
     assert restore(data.parent / "restored", data / "snapshots", name="n2") > 0
 

@@ -21,9 +21,10 @@ from cluster import (
     versions,
 )
 from cluster.replica_feed import ReplicaFeed
-from tests.cluster.members import Seen, get, known, peers_of, until, written
+from tests.cluster.members import Seen, get, known, peers_of, written
 from tests.cluster.network import SlowNetwork
 from tests.cluster.tables import Counter, Note, increment, put
+from tests.support.polling import eventually
 
 
 @pytest.fixture(autouse=True)
@@ -43,7 +44,7 @@ async def network(members, monkeypatch):
 
 async def add_replica(members, voter, name="r", **settings):
     node = await members.open(name, replica=True, discovery=known(voter), **settings)
-    await until(lambda: node.status().role == "replica" and node.lease_valid())
+    await eventually(lambda: node.status().role == "replica" and node.lease_valid())
     return node
 
 
@@ -74,7 +75,7 @@ async def test_replicas_follow_the_log_and_forward_writes(members):
     for node in (a, r, s):
         assert roles_on(node) == {"a": "leader", "r": "replica", "s": "replica"}
         assert [member.name for member in node.voters()] == ["a"]
-    await until(lambda: all(member.reachable and not member.lag for member in r.members()))
+    await eventually(lambda: all(member.reachable and not member.lag for member in r.members()))
     assert not r.raft.has_wire(s.raft.member)
 
 
@@ -83,7 +84,7 @@ async def test_the_log_decides_the_role_after_a_restart(members):
     await r.join(a.address, replica=True)
     r = await members.reopen("r")
     assert r.replica
-    await until(lambda: r.status().role == "replica")
+    await eventually(lambda: r.status().role == "replica")
     await r.snapshot()
     r = await members.reopen("r")
     assert r.status().role == "replica"
@@ -97,7 +98,7 @@ async def test_the_log_decides_the_role_after_a_restart(members):
 async def test_a_leader_is_demoted_but_the_last_voter_is_not(members):
     a = await members.open("a")
     b = await members.join("b", a)
-    await until(lambda: b.lease_valid() and a.members()[1].reachable)
+    await eventually(lambda: b.lease_valid() and a.members()[1].reachable)
     await a.demote("a")
     assert roles_on(a) == {"a": "replica", "b": "leader"}
     assert await a.store.transact(increment, "c") == 1
@@ -128,7 +129,7 @@ async def test_a_lagging_replica_delays_no_write_and_is_not_promoted(members, mo
     for node in (a, b):
         await written(node, increment, "c")
         assert node.store._peer_index > r.store.applied
-    await until(lambda: r.members()[0].lag == a.members()[2].lag == 2)
+    await eventually(lambda: r.members()[0].lag == a.members()[2].lag == 2)
     monkeypatch.setattr(roles, "RESPONSE_SECONDS", 0.3)
     with pytest.raises(NotJoined, match="cannot promote r"):
         await b.promote("r")
@@ -168,8 +169,8 @@ async def test_replicas_do_not_keep_a_minority_in_power(members):
     b = await members.join("b", a)
     nodes = [a, await add_replica(members, a), await add_replica(members, a, "s")]
     await b.close()
-    await until(lambda: all(node.cut_off and not node.status().quorum for node in nodes))
-    await until(lambda: not a.leading)
+    await eventually(lambda: all(node.cut_off and not node.status().quorum for node in nodes))
+    await eventually(lambda: not a.leading)
     for node in nodes:
         assert not node.lease_valid()
         assert not node.raft.peers.may_campaign() or node.replica
@@ -188,7 +189,7 @@ async def test_a_replica_neither_forms_a_cluster_nor_counts_toward_expect(member
     assert first.staleness is None
     b = await members.open("b", clustering=True, expect=2, discovery=seen)
     seen.found += peers_of(b)
-    await until(lambda: len(a.members()) == 4)
+    await eventually(lambda: len(a.members()) == 4)
     assert [member.name for member in a.voters()] == ["a", "b"]
     with pytest.raises(NotJoined, match="a replica needs the cluster secret"):
         await members.open("x", replica=True, secret=None)
@@ -201,7 +202,7 @@ async def test_a_partitioned_replica_expires_stays_reported_and_rejoins(
     a = await members.open("a", replica_expiry_seconds=0.3, believe_seconds=600)
     r = await add_replica(members, a, believe_seconds=600)
     network.flowing.clear()
-    await until(lambda: a.expired_replicas() == ("r",) and r.allows_stale_reads())
+    await eventually(lambda: a.expired_replicas() == ("r",) and r.allows_stale_reads())
     await a.store.revoke(increment, "c")
     if compacted:
         await a.snapshot()
@@ -210,7 +211,7 @@ async def test_a_partitioned_replica_expires_stays_reported_and_rejoins(
     remaining = a.stale_members(a.store.applied)["r"]
     assert remaining >= 600 - r.staleness
     network.flowing.set()
-    await until(lambda: count(r) == 1 and r.lease_valid())
+    await eventually(lambda: count(r) == 1 and r.lease_valid())
     assert roles_on(a) == roles_on(r) == {"a": "leader", "r": "replica"}
     assert not r.former_member
 
@@ -223,9 +224,9 @@ async def test_a_voter_that_missed_its_demotion_and_expiry_returns_as_a_replica(
     await c.store.barrier()
     await c.close()
     await b.demote("c")
-    await until(lambda: c.raft.member not in a.raft.configuration.tracked)
+    await eventually(lambda: c.raft.member not in a.raft.configuration.tracked)
     c = await members.open("c")
-    await until(lambda: c.status().role == "replica" and c.lease_valid())
+    await eventually(lambda: c.status().role == "replica" and c.lease_valid())
     assert roles_on(a)["c"] == "replica"
 
 
@@ -233,14 +234,14 @@ async def test_a_voter_that_missed_its_demotion_and_expiry_returns_as_a_replica(
 async def test_a_removed_replica_does_not_rejoin(members, expired):
     a = await members.open("a", replica_expiry_seconds=0.3 * expired, believe_seconds=600)
     await (await add_replica(members, a)).close()
-    await until(lambda: bool(a.expired_replicas()) == expired)
+    await eventually(lambda: bool(a.expired_replicas()) == expired)
     await a.remove("r")
     for _ in range(3):
         await a.store.transact(increment, "c")
     await a.snapshot()
     a = await members.reopen("a", bind=a.address)
     r = await members.open("r", replica=True, discovery=known(a))
-    await until(lambda: r.removed)
+    await eventually(lambda: r.removed)
     with pytest.raises(NotJoined, match="r was removed"):
         await r._membership.rejoin(r.raft, a.address)
     assert roles_on(a) == {"a": "leader"}
@@ -276,7 +277,7 @@ async def test_a_replica_returns_at_a_new_address_after_all_voters_were_replaced
     await a.leave()
     await a.close()
     r = await members.open("r", discovery=known(b))
-    await until(r.lease_valid)
+    await eventually(r.lease_valid)
     assert roles_on(r) == {"b": "leader", "r": "replica"}
 
 
@@ -308,7 +309,7 @@ async def test_replicas_are_refused_while_a_member_is_too_old(members, monkeypat
     monkeypatch.setattr(Node, "_hello", hello)
     a = await members.open("a")
     b = await members.join("b", a, version="old")
-    await until(b.lease_valid)
+    await eventually(b.lease_valid)
     r = await members.open("r", replica=True)
     for request in (lambda: r.join(a.address), lambda: r.join(b.address), lambda: a.demote("b")):
         with pytest.raises(NotJoined, match="must support replicas, but b runs version old"):
@@ -335,17 +336,17 @@ async def test_only_a_running_replica_postpones_a_migration(members, monkeypatch
     a = await members.open("a", old)
     r = await add_replica(members, a, schema=old)
     a = await members.reopen("a", schema=new, bind=a.address)
-    await until(lambda: a.members()[1].reachable)
+    await eventually(lambda: a.members()[1].reachable)
     await a._raise_versions(a.raft)
     assert a.store.schema_number == 1
     monkeypatch.setattr(versions, "REPLICA_GRACE_SECONDS", 0.1)
     await r.close()
-    await until(lambda: a.store.schema_number == 2)
+    await eventually(lambda: a.store.schema_number == 2)
     r = await members.open("r", old)
-    await until(lambda: any("upgrade r" in why for why in r.status().refused.values()))
+    await eventually(lambda: any("upgrade r" in why for why in r.status().refused.values()))
     assert r.store.schema_number == 1
     r = await members.reopen("r", schema=new)
-    await until(lambda: r.store.schema_number == 2)
+    await eventually(lambda: r.store.schema_number == 2)
 
 
 @pytest.mark.release
@@ -365,7 +366,7 @@ async def test_a_replica_works_with_100_ms_of_delay(members, network):
             await asyncio.gather(b.snapshot(), c.snapshot())
     await a.close()
     r = await members.open("r")
-    await until(r.lease_valid)
+    await eventually(r.lease_valid)
     assert get(r, Note, "s", "19")
     await r.promote("r")
     assert not r.replica
@@ -379,6 +380,6 @@ async def test_a_replica_allows_stale_reads_until_it_has_caught_up(members, monk
         withhold_entries(patch)
         await a.store.revoke(increment, "c")
         assert list(a.stale_members(a.store.applied)) == ["r"]
-        await until(lambda: r.allows_stale_reads() and not r.cut_off)
-    await until(lambda: not r.allows_stale_reads())
+        await eventually(lambda: r.allows_stale_reads() and not r.cut_off)
+    await eventually(lambda: not r.allows_stale_reads())
     assert count(r) == 1

@@ -5,8 +5,8 @@ import pytest
 from cluster import NotJoined, OutcomeUnknown, membership, roles
 from cluster.membership import Membership
 from cluster.membership_messages import Done, No, Remove
-from tests.cluster.members import until
 from tests.cluster.tables import increment
+from tests.support.polling import eventually
 
 
 async def test_a_removal_that_would_lose_the_quorum_is_refused(members, monkeypatch):
@@ -47,7 +47,7 @@ async def test_an_uncommitted_removal_is_neither_done_nor_refused(members, monke
     monkeypatch.setattr(membership, "DEADLINE_SECONDS", 2.0)
     with pytest.raises(OutcomeUnknown):
         await a.remove("b")
-    await until(lambda: len(a.voter_ids) == 2)
+    await eventually(lambda: len(a.voter_ids) == 2)
     assert await a._membership._remove(a.raft, Remove("b")) != Done()
 
 

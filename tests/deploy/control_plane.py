@@ -13,8 +13,8 @@ from contextlib import ExitStack, closing, contextmanager
 
 from tests.ports import free_ports
 from tests.programs import require
-from tests.support.members import until
 from tests.support.node import ROOT, run
+from tests.support.polling import until
 
 CONTROLLERS = "statefulset,job,serviceaccount,garbagecollector,pvc-protection"
 

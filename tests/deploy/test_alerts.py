@@ -21,6 +21,7 @@ from tests.ports import free_port
 from tests.programs import require
 from tests.support import members
 from tests.support.node import ROOT, request
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 
@@ -117,7 +118,7 @@ def test_alerts_cover_a_voter_and_its_replica(tmp_path):
             tmp_path / "replica", "replica", settings | {"CLUSTER_ROLE": "replica"}
         )
         stack.callback(replica.kill)
-        members.until(lambda: replica.request("GET", "/health/ready").status == 200, "the replica")
+        until(lambda: replica.request("GET", "/health/ready").status == 200, "the replica")
         job = scrape_config({"hex": voter.port, "hex-replica": replica.port})
         server = stack.enter_context(prometheus(tmp_path, job))
         versions = f'hexhub_build_info{{job="hexhub",hub="hex",chart_version="{__version__}"}}'

@@ -11,7 +11,6 @@ import json
 import os
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -22,8 +21,8 @@ from hexhub import __version__
 from tests.ports import free_ports
 from tests.programs import cannot, require
 from tests.support import packages
-from tests.support.members import until
 from tests.support.node import ROOT, request
+from tests.support.polling import until
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -178,16 +177,15 @@ def test_the_image_runs_unprivileged_on_a_read_only_root_and_drains_on_sigterm(
         engine.command("podman", *run, "--volume", f"{data}:/data", IMAGE), stdout=log, stderr=log
     )
     try:
-        deadline = time.monotonic() + 60
-        while True:
-            try:
-                if request(port, "GET", "/health").status == 200:
-                    break
-            except OSError:
-                pass
+
+        def is_healthy():
             assert running.poll() is None, (tmp_path / "log").read_text()
-            assert time.monotonic() < deadline
-            time.sleep(0.1)
+            try:
+                return request(port, "GET", "/health").status == 200
+            except OSError:
+                return False
+
+        until(is_healthy, "the container is healthy")
         check = image["Healthcheck"]["Test"][1:]
         assert engine.do("podman", "exec", name, *check) == "ok"
         tried = "id -u; touch /written 2>/dev/null || echo refused; test -w /data && echo data"

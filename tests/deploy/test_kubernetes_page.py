@@ -15,8 +15,8 @@ from hexhub import __version__
 from tests.deploy import kubelet, manual
 from tests.deploy.test_chart import CHART
 from tests.support import packages
-from tests.support.members import until
 from tests.support.node import ROOT, request
+from tests.support.polling import until
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
 

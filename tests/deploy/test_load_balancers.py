@@ -11,7 +11,7 @@ import pytest
 
 from tests.deploy.test_gen_config import generated
 from tests.end_to_end import balancers
-from tests.support.members import until
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 

@@ -6,8 +6,9 @@ import sys
 from contextlib import contextmanager
 
 from tests.ports import free_port
-from tests.support.members import MemberNode, until
+from tests.support.members import MemberNode
 from tests.support.node import ROOT
+from tests.support.polling import until
 
 
 class DistantReplica(MemberNode):

@@ -12,7 +12,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.ports import free_ports
 from tests.programs import require
-from tests.support.members import until
+from tests.support.polling import until
 
 BUCKET, PREFIX, USER, PASSWORD = "hexhub", "hub", "hexhub-test", "hexhub-test-password"
 

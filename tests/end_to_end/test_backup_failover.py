@@ -11,7 +11,8 @@ from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
 from tests.end_to_end.test_disaster_recovery import StallingProxy
 from tests.end_to_end.traffic import package, sha256
 from tests.support import members
-from tests.support.members import PATIENCE_S, until
+from tests.support.members import PATIENCE_S
+from tests.support.polling import until
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
 

@@ -38,6 +38,7 @@ from tests.support import members
 from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
+from tests.support.polling import until
 from tests.support.processes import Started
 
 pytestmark = pytest.mark.release
@@ -166,7 +167,7 @@ class Lab:
             return date.timestamp() - time.time() > hours * 3600 - 60
 
         running = [node for node in self.nodes if node.runs]
-        members.until(lambda: all(map(has_advanced, running)), "the clocks have advanced")
+        until(lambda: all(map(has_advanced, running)), "the clocks have advanced")
 
     def step(self, repository, label):
         """The one displayed snippet whose label matches."""
@@ -360,7 +361,7 @@ def test_every_documented_setup(client, hub, tmp_path):
         survivor, *others = lab.nodes
         for node in others:
             node.stop()
-        members.until(lambda: not survivor.state()["quorum"], "the quorum is lost")
+        until(lambda: not survivor.state()["quorum"], "the quorum is lost")
         lab.advance_clock(2)
         in_parallel(lambda build: build.fetch(lab), [each for each in builds if each.uses_key])
         assert lab.outside.possible_leaks() == []

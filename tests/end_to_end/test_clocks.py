@@ -10,8 +10,9 @@ import pytest
 from tests.end_to_end.person import Person
 from tests.hexhub.packages import package
 from tests.programs import cannot
-from tests.support.members import start, until
+from tests.support.members import start
 from tests.support.node import PASSWORD, RunningNode
+from tests.support.polling import until
 
 
 class Clock:

@@ -23,8 +23,9 @@ from tests.end_to_end.traffic import (
     sha256,
 )
 from tests.support import members
-from tests.support.members import MemberNode, Members, until
+from tests.support.members import MemberNode, Members
 from tests.support.node import Answer
+from tests.support.polling import until
 
 NO_MAJORITY = re.compile("the cluster has no (leader|quorum) and nothing was changed")
 

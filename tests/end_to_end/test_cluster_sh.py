@@ -17,8 +17,8 @@ import pytest
 
 from tests.end_to_end.clean import mark_installed
 from tests.ports import free_ports
-from tests.support.members import until
 from tests.support.node import PASSWORD, ROOT
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 

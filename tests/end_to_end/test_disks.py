@@ -14,8 +14,9 @@ from cluster.settings import CACHE_SECONDS
 from tests.cluster.tables import Note, put, schema
 from tests.end_to_end.disks import BreakingDisk, fill, in_memory
 from tests.hexhub.packages import docs, package
-from tests.support.members import start, until
+from tests.support.members import start
 from tests.support.node import RunningNode
+from tests.support.polling import until
 
 NO_ROOM = "no space left on the server's disk"
 RESERVE = 64 << 20

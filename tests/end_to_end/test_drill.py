@@ -21,8 +21,9 @@ from tests.end_to_end.balancers import in_front_of
 from tests.end_to_end.minio import Minio
 from tests.end_to_end.traffic import MixDeveloper, package, sha256
 from tests.support import members
-from tests.support.members import SECRET, MemberNode, until
+from tests.support.members import SECRET, MemberNode
 from tests.support.node import ROOT, run
+from tests.support.polling import until
 from tests.upgrade import releases
 
 pytestmark = [pytest.mark.release, pytest.mark.mix, pytest.mark.timeout(900)]

@@ -16,6 +16,7 @@ from tests.programs import require
 from tests.support import members
 from tests.support.git import git
 from tests.support.node import ROOT
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 
@@ -107,14 +108,14 @@ def test_any_node_serves_a_fetch_even_without_a_quorum(tmp_path):
             tmp_path / "edge", "edge", settings | {"CLUSTER_ROLE": "replica"}
         )
         cluster.nodes.append(replica)
-        members.until(lambda: replica.request("GET", "/health/ready").status == 200, "the replica")
+        until(lambda: replica.request("GET", "/health/ready").status == 200, "the replica")
         git(tmp_path, "clone", replica.url + REMOTE, "via-replica")
         assert git(tmp_path / "via-replica", "rev-parse", "HEAD") == commit(NEW)
 
         first.kill()
         second.kill()
-        members.until(lambda: not third.state()["quorum"], "the loss of the quorum")
-        members.until(lambda: third.request("GET", REFS, key=key).status == 200, "stale reads")
+        until(lambda: not third.state()["quorum"], "the loss of the quorum")
+        until(lambda: third.request("GET", REFS, key=key).status == 200, "stale reads")
         git(tmp_path, "clone", third.url + REMOTE)
         assert (tmp_path / "core/text").read_text() == "new"
     finally:

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.members import until
 from tests.support.node import RunningNode
+from tests.support.polling import until
 
 COUNT = 1000
 ROUNDS = 12

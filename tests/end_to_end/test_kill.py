@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from tests.end_to_end.registry import read_names, read_package
-from tests.support.members import until
 from tests.support.node import RunningNode
 from tests.support.packages import tarball
+from tests.support.polling import until
 
 PUBLISHERS = 4
 

@@ -12,8 +12,9 @@ import pytest
 
 from tests.ports import free_port
 from tests.support import members
-from tests.support.members import MemberNode, Members, until
+from tests.support.members import MemberNode, Members
 from tests.support.packages import rebar3_project, tarball
+from tests.support.polling import until
 
 CONTENT = tarball("first", "1.0.0", rebar3_project("first", "1.0.0"))
 

@@ -19,9 +19,9 @@ import pytest
 from tests.end_to_end.between import Between, between
 from tests.end_to_end.mix import Mix
 from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
-from tests.support import members
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, docs_archive, mix_project, rebar3_project, tarball
+from tests.support.polling import until
 
 DEPS = '[{trunk, "~> 1.0"}]'
 BIG = 6_000_000
@@ -249,7 +249,7 @@ def test_cached_copies_are_evicted_by_name_and_by_quota(node: RunningNode) -> No
     assert node.try_command("mirror", "show", "soil").code == 3
     # An answer that is known may be given until the row is gone from the tables, a moment later.
     path = "/tarballs/soil-1.0.0.tar"
-    members.until(lambda: node.request("GET", path).headers["x-cache"] == "MISS", "a new copy")
+    until(lambda: node.request("GET", path).headers["x-cache"] == "MISS", "a new copy")
     node.command("mirror", "evict", "--quota", "0")
     assert "tarballs/" not in node.command("mirror", "show", "soil")
     assert node.request("GET", "/repo/packages/mine").status == 200
@@ -365,7 +365,7 @@ def test_rebar3_fails_when_the_upstream_dies_mid_fetch_and_succeeds_after_its_re
     assert project.fetched() == set()
     _nothing_is_left_of(node, path)
     upstream.restart()
-    members.until(lambda: node.request("GET", path).status == 200, "the upstream is found again")
+    until(lambda: node.request("GET", path).status == 200, "the upstream is found again")
     if path.startswith("/tarballs/"):
         output = project.run("get-deps")
         assert (output.code, project.fetched()) == (0, {"fir"}), output.text

@@ -17,6 +17,7 @@ from tests.support.locks import mix_lock
 from tests.support.members import Members
 from tests.support.node import RunningNode
 from tests.support.packages import rebar3_project, tarball
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 
@@ -89,8 +90,8 @@ def test_an_upstream_removal_fails_the_gate_on_every_node(
     upstream.command("package", "remove", "hexpm/ivy", "1.0.1", "--reason", "malware", "--yes")
     first = nodes.nodes[0]
     # A lock file with an unlisted version makes the node revalidate the entry.
-    members.until(lambda: gate(first, "9.0.0") and gate(first, "1.0.1") == 422, "the removal")
-    members.until(lambda: {gate(node, "1.0.1") for node in nodes} == {422}, "its replication")
+    until(lambda: gate(first, "9.0.0") and gate(first, "1.0.1") == 422, "the removal")
+    until(lambda: {gate(node, "1.0.1") for node in nodes} == {422}, "its replication")
 
 
 def test_a_rule_set_on_one_node_applies_on_all(nodes: Members) -> None:
@@ -112,9 +113,7 @@ def test_cached_packages_survive_the_loss_of_the_upstream_and_the_fetching_node(
         for path in (f"/tarballs/{name}-1.0.0.tar" for name in NAMES)
     }
     upstream.kill()
-    members.until(
-        lambda: all(node.state().get("blobs_behind") == 0 for node in nodes), "all objects"
-    )
+    until(lambda: all(node.state().get("blobs_behind") == 0 for node in nodes), "all objects")
     for gone in list(nodes):
         gone.kill()
         for node in nodes.others(gone):

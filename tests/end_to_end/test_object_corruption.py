@@ -11,8 +11,9 @@ import pytest
 
 from tests.end_to_end.test_restore import bucket as bucket
 from tests.hexhub.packages import package
-from tests.support.members import start, until
+from tests.support.members import start
 from tests.support.node import ROOT, RunningNode
+from tests.support.polling import until
 
 
 def stored(data: str, content: bytes) -> Path:

@@ -4,8 +4,9 @@ import threading
 
 import pytest
 
-from tests.support.members import start, until
+from tests.support.members import start
 from tests.support.packages import Requirement, tarball
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 

@@ -16,8 +16,8 @@ import pytest
 from tests.end_to_end.test_restore import bucket as bucket
 from tests.hexhub.packages import package
 from tests.ports import free_ports
-from tests.support.members import until
 from tests.support.node import RunningNode
+from tests.support.polling import until
 
 OUTAGE_S = 60.0
 

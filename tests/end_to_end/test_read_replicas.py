@@ -14,7 +14,8 @@ from tests.end_to_end.minio import Minio
 from tests.end_to_end.mix import Mix, write_project
 from tests.hexhub import packages
 from tests.hexhub.grants import MIX
-from tests.support.members import MemberNode, start, until
+from tests.support.members import MemberNode, start
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.hexhub.packages import package
 from tests.support import members
-from tests.support.members import until
+from tests.support.polling import until
 
 
 @pytest.mark.release

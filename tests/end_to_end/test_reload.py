@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.members import until
 from tests.support.node import RunningNode
+from tests.support.polling import until
 
 numbers = count()
 

@@ -10,8 +10,8 @@ from tests.end_to_end import balancers
 from tests.hexhub.packages import package
 from tests.ports import free_ports
 from tests.support import members
-from tests.support.members import until
 from tests.support.node import ROOT, run
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 

@@ -8,8 +8,8 @@ import pytest
 
 from tests.end_to_end import balancers
 from tests.support import members
-from tests.support.members import until
 from tests.support.node import ROOT, run
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 

@@ -14,8 +14,9 @@ from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.traffic import Traffic, sha256
 from tests.ports import free_ports
 from tests.support import members
-from tests.support.members import MemberNode, until
+from tests.support.members import MemberNode
 from tests.support.packages import mix_project, tarball
+from tests.support.polling import until
 
 pytestmark = [pytest.mark.release, pytest.mark.mix]
 

@@ -8,7 +8,8 @@ from contextlib import ExitStack
 import pytest
 
 from tests.support import members
-from tests.support.members import MemberNode, until
+from tests.support.members import MemberNode
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 

@@ -22,6 +22,7 @@ from tests.hexhub.packages import package
 from tests.programs import cannot
 from tests.support.node import ROOT, RunningNode
 from tests.support.packages import tarball
+from tests.support.polling import until
 
 LARGE = 6 << 20
 
@@ -36,13 +37,6 @@ def node(tmp_path: Path) -> Iterator[RunningNode]:
 
 def random_package(name: str, size: int) -> bytes:
     return tarball(name, "1.0.0", {"mix.exs": b"# mix", "data": os.urandom(size)})
-
-
-def within(seconds: float, holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + seconds
-    while not holds():
-        assert time.monotonic() < deadline, "it did not happen"
-        time.sleep(0.05)
 
 
 def refuses_connections(node: RunningNode) -> bool:
@@ -92,7 +86,7 @@ def test_in_flight_requests_complete_after_sigterm(node: RunningNode) -> None:
         half_sent.wait(20)
         time.sleep(0.3)
         node.process.send_signal(signal.SIGTERM)
-        within(20, lambda: refuses_connections(node))
+        until(lambda: refuses_connections(node), "the listener closes")
         stopping.set()
         assert [each.result(40) for each in uploads] == [201] * 4
         sizes = {each.result(40) for each in downloads}
@@ -114,7 +108,7 @@ def test_a_stalled_client_does_not_block_shutdown(node: RunningNode) -> None:
         assert client.recv(100)
         node.process.send_signal(signal.SIGTERM)
         began = time.monotonic()
-        within(10, lambda: "stopping" in node.log_text())
+        until(lambda: "stopping" in node.log_text(), "the node begins to stop")
         assert node.process.wait(60) == 0
         print(f"stopped after {time.monotonic() - began:.1f} s")
         assert '"stopped"' in node.log_text()
@@ -189,7 +183,7 @@ def test_shutdown_under_load_fails_no_accepted_request(
 
     with ThreadPoolExecutor(16) as threads:
         work = [threads.submit(kept if n % 4 == 3 else fresh, n) for n in range(16)]
-        within(20, lambda: served > 200)
+        until(lambda: served > 200, "200 responses")
         stopping.set()
         node.process.send_signal(signal.SIGTERM)
         for each in work:
@@ -328,7 +322,10 @@ def test_a_node_recovers_from_file_descriptor_exhaustion(node: RunningNode) -> N
         for _ in range(60):
             client = socket.create_connection(("127.0.0.1", node.port), timeout=5)
             stack.callback(client.close)
-        within(10, lambda: len(list(Path(f"/proc/{node.process.pid}/fd").iterdir())) >= used + 9)
+        until(
+            lambda: len(list(Path(f"/proc/{node.process.pid}/fd").iterdir())) >= used + 9,
+            "the connections are accepted",
+        )
         before = cpu_seconds(node)
         time.sleep(2)
         assert cpu_seconds(node) - before < 1, "it spins on what it cannot accept"
@@ -341,7 +338,7 @@ def test_a_node_recovers_from_file_descriptor_exhaustion(node: RunningNode) -> N
         except OSError:
             return False
 
-    within(20, answers)
+    until(answers, "the node responds again")
     node.must_publish(package("two"), key)
     kept.close()
 
@@ -364,7 +361,7 @@ def test_a_kill_during_compaction_loses_no_data(
         )
         newest = Path(node.environment["DATA_DIR"]) / "cluster/snapshots/META"
         before = newest.stat().st_mtime_ns if newest.exists() else 0
-        within(20, lambda: newest.exists() and newest.stat().st_mtime_ns != before)  # noqa: B023
+        until(lambda: newest.exists() and newest.stat().st_mtime_ns != before, "the file changes")  # noqa: B023
         time.sleep(round_ * 0.003)
         node.kill()
         compacting.wait(20)

@@ -19,9 +19,10 @@ from hexhub.backup import read
 from tests.hexhub.packages import docs, package
 from tests.hexhub.storage import buckets
 from tests.ports import free_ports
-from tests.support.members import SECRET, start, until
+from tests.support.members import SECRET, start
 from tests.support.node import ROOT, Output, RunningNode, run
 from tests.support.packages import tarball
+from tests.support.polling import until
 
 OTHER_SECRET = "another secret, of the hub that the backup comes to"
 NAMES = [f"package_{number}" for number in range(6)]

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
-from tests.support.members import until
 from tests.support.node import RunningNode
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 

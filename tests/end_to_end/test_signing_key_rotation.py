@@ -13,6 +13,7 @@ from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
 from tests.support import members
 from tests.support.packages import rebar3_project, tarball
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 
@@ -93,16 +94,16 @@ def test_every_member_signs_with_the_new_key_without_a_restart(tmp_path):
         leader = cluster.leader
         follower, frozen = cluster.others(leader)
         for node in cluster:
-            members.until(lambda n=node: n.request("GET", "/names").status == 200, "the registry")
+            until(lambda n=node: n.request("GET", "/names").status == 200, "the registry")
         frozen.process.send_signal(signal.SIGSTOP)
         try:
-            members.until(lambda: leader.healthy_among(2), "an unreachable member")
+            until(lambda: leader.healthy_among(2), "an unreachable member")
             rotated = rotate(leader)
         finally:
             frozen.process.send_signal(signal.SIGCONT)
         assert rotated["unreachable"] == [frozen.name]
         names = follower.request("GET", "/names").body
         envelope.unseal(names, signing_key.load_public_key(rotated["pem"].encode()), size_max=4096)
-        members.until(lambda: frozen.request("GET", "/names").body == names, "the new signature")
+        until(lambda: frozen.request("GET", "/names").body == names, "the new signature")
     finally:
         cluster.stop()

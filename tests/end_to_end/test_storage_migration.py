@@ -12,9 +12,9 @@ from tests.end_to_end import balancers
 from tests.end_to_end.minio import Minio
 from tests.end_to_end.traffic import Traffic, package, sha256
 from tests.support import members
-from tests.support.members import until
 from tests.support.node import ROOT
 from tests.support.packages import rebar3_project, tarball
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 

@@ -10,7 +10,6 @@ import socket
 import ssl
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -20,6 +19,7 @@ from hexhub.http.tls import Certificates
 from tests.hexhub.http import certificates
 from tests.ports import free_ports
 from tests.support.node import ROOT, run
+from tests.support.polling import until
 
 
 def presented(context: ssl.SSLContext, tmp_path: Path) -> bytes:
@@ -94,10 +94,12 @@ def test_a_tls_node_rejects_plain_http(tmp_path: Path) -> None:
         stderr=subprocess.DEVNULL,
     )
     try:
-        deadline = time.monotonic() + 30
-        while run([*command, "health", "live"], cwd=ROOT, environment=environment).code:
-            assert time.monotonic() < deadline
+
+        def is_live():
             assert node.poll() is None
+            return not run([*command, "health", "live"], cwd=ROOT, environment=environment).code
+
+        until(is_live, "the node is live")
         context = ssl.create_default_context(cafile=str(certificate))
         connection = http.client.HTTPSConnection("localhost", port, context=context, timeout=10)
         connection.request("GET", "/health")
@@ -108,9 +110,12 @@ def test_a_tls_node_rejects_plain_http(tmp_path: Path) -> None:
         shutil.copy(fresh, certificate)
         node.send_signal(signal.SIGHUP)
         wanted = ssl.PEM_cert_to_DER_cert(fresh.read_text())
-        while ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate(("127.0.0.1", port))) != wanted:
-            assert time.monotonic() < deadline + 30
-            assert node.poll() is None
+        until(
+            lambda: (
+                ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate(("127.0.0.1", port))) == wanted
+            ),
+            "the node serves the new certificate",
+        )
         with socket.create_connection(("127.0.0.1", port), timeout=10) as plain:
             plain.sendall(b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n")
             assert b"200 OK" not in plain.recv(100)

@@ -10,6 +10,7 @@ from tests.end_to_end.rebar3_hex import Rebar3Hex
 from tests.support import members
 from tests.support.issuer import issuing_beside
 from tests.support.packages import rebar3_project, tarball
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 
@@ -39,7 +40,7 @@ def test_a_key_survives_leader_failover_and_tokens_cannot_be_replayed(tmp_path):
         leader = nodes.leader
         leader.kill()
         (other, _) = nodes.others(leader)
-        members.until(lambda: nodes.leader is not leader, "another leader")
+        until(lambda: nodes.leader is not leader, "another leader")
         package = tarball("core", "1.0.0", rebar3_project("core", "1.0.0"))
         assert (
             Rebar3Hex(other, key).publish("core", package, organization="acme").reply.status == 201

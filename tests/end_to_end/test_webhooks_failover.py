@@ -49,7 +49,7 @@ async def outlive(nodes: members.Members, inbox: Receiver) -> None:
     inbox.hangs = False
     await asyncio.to_thread(leader.kill)
 
-    again, second = (await inbox.until(3, within_s=60.0))[1:]
+    again, second = (await inbox.until(3))[1:]
 
     assert (again.id, again.body) == (first.id, first.body)
     assert second.id != first.id
@@ -58,5 +58,5 @@ async def outlive(nodes: members.Members, inbox: Receiver) -> None:
         "1.1.0",
     ]
     await asyncio.to_thread(publish, other, key, "1.2.0")
-    third = (await inbox.until(4, within_s=60.0))[3]
+    third = (await inbox.until(4))[3]
     assert third.value["data"]["release"]["version"] == "1.2.0", "a delivered event came again"

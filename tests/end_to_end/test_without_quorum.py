@@ -9,8 +9,9 @@ import pytest
 from tests.end_to_end import long_deadline
 from tests.end_to_end.person import Person
 from tests.hexhub.packages import package
-from tests.support.members import PATIENT, MemberNode, Members, start, until
+from tests.support.members import PATIENT, MemberNode, Members, start
 from tests.support.node import PASSWORD
+from tests.support.polling import until
 
 FETCHED = "/repos/acme/tarballs/inner-1.0.0.tar"
 UNKNOWN = "0123456789abcdef" * 2

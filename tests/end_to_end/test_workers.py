@@ -6,7 +6,6 @@ import http.client
 import json
 import os
 import signal
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,6 +13,7 @@ import pytest
 
 from tests.support.node import RunningNode
 from tests.support.packages import tarball
+from tests.support.polling import until
 
 pytestmark = pytest.mark.release
 
@@ -48,13 +48,11 @@ def children(node: RunningNode) -> set[int]:
 
 
 def gone(pids: set[int]) -> bool:
-    """Whether none of these processes runs any more, within reason."""
-    deadline = time.monotonic() + WAIT_S
-    while any(Path(f"/proc/{pid}/cmdline").exists() and _runs(pid) for pid in pids):
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.05)
-    return True
+    """Wait until these processes have exited."""
+    return until(
+        lambda: not any(Path(f"/proc/{pid}/cmdline").exists() and _runs(pid) for pid in pids),
+        f"the processes {pids} exit",
+    )
 
 
 def _runs(pid: int) -> bool:

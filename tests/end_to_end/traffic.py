@@ -14,8 +14,8 @@ from tests.end_to_end.balancers import Balancer
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.rebar3 import Rebar3Project, Repository
 from tests.end_to_end.rebar3_hex import Rebar3Hex
-from tests.support.members import until
 from tests.support.packages import rebar3_project, tarball
+from tests.support.polling import until
 
 P = ParamSpec("P")
 

@@ -5,13 +5,12 @@ Tests speak through it as people do: `mara = await hub.user("mara")`, `await mar
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import functools
 import json as json_module
 import sys
 import traceback
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -33,22 +32,19 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats import erlang_external, signing_key
 from hexhub.http.listening import bind
 from hexhub.http.readers.supervisor import Readers
-from hexhub.hub import Hub, utc_now
+from hexhub.hub import Hub
 from hexhub.metrics.page import Metrics
 from hexhub.node import app, serving
 from hexhub.node.reloading import SettingsReloader
-from hexhub.sandbox import rendering
 from hexhub.schema import AuditRecord, Membership, User
 from tests.hexhub.documented_events import undocumented
+from tests.support.clock import ManualClock
 
 SIGNING_KEY = Path(__file__).parents[1] / "golden/registry/private_key.pem"
 FACES = ("hot", "cold", "readers")
-SETTLE_S = 120.0
 DRAIN_S = 20.0
 ERLANG = "application/vnd.hex+erlang"
 JSON = "application/json"
-rendering.MAX_WAIT_S = SETTLE_S
-"""Tests look at pages as they are once everything on them is drawn."""
 signing_key.load_private_key = functools.cache(signing_key.load_private_key)
 """All hubs of a test process bring the same key. To test its numbers was half of their start."""
 AGENT = "hex_core/0.19.0 hex/2.5.0 (elixir/1.18.0) (OTP/27) (erts/15.0)"
@@ -76,26 +72,6 @@ class Answer:
     def errors(self) -> Any:
         """The map of validation errors."""
         return self.value["errors"]
-
-
-class Clock:
-    """Time that a test moves. `moved` is called then: other processes have clocks of their own."""
-
-    def __init__(self) -> None:
-        self.moved: Callable[[], None] = lambda: None
-        self._ahead = timedelta()
-
-    @property
-    def ahead(self) -> timedelta:
-        return self._ahead
-
-    @ahead.setter
-    def ahead(self, ahead: timedelta) -> None:
-        self._ahead = ahead
-        self.moved()
-
-    def __call__(self) -> datetime:
-        return utc_now() + self._ahead
 
 
 class Person:
@@ -184,7 +160,7 @@ class TestHub:
         hub: Hub,
         session: ClientSession,
         url: str,
-        clock: Clock,
+        clock: ManualClock,
         faults: list[str],
         folder: Path,
         readers: Readers | None = None,
@@ -197,9 +173,21 @@ class TestHub:
         self.session = session
         self.url = url
         self.clock = clock
+        self.timings = clock.timings
         self.faults = faults
         """Tracebacks of errors that the hub answered with 500, or broke off for."""
         self.nobody = Person(self, None, None)
+
+    async def run_until_idle(self) -> None:
+        """Let the running background tasks handle every change so far, and all that is due."""
+        self.hub.store.notify_subscribers()
+        await self.hub.tasks.run_until_idle()
+
+    async def advance(self, seconds: float) -> None:
+        """Advance the clock, and run the background tasks that become due."""
+        await self.run_until_idle()
+        self.clock.advance(seconds)
+        await self.run_until_idle()
 
     async def counted(self) -> None:
         """Have what readers have counted known here."""
@@ -211,12 +199,6 @@ class TestHub:
         with self.hub.store.view() as view:
             found = {undocumented(row.action, row.params) for row in view.scan(AuditRecord)}
         return sorted(each for each in found if each)
-
-    async def settled(self, holds: Callable[[], bool]) -> None:
-        """Wait, within reason, until something that goes on behind a request has happened."""
-        async with asyncio.timeout(SETTLE_S):
-            while not holds():  # noqa: ASYNC110 - nothing tells of it
-                await asyncio.sleep(0.01)
 
     async def user(
         self,
@@ -331,11 +313,11 @@ async def running(
         "WORKERS": "2" if face == "readers" else "1",
     } | {name.upper(): value for name, value in settings.items()}
     loaded = config.load(environ, checkout=folder)
-    clock, metrics = Clock(), Metrics()
+    clock, metrics = ManualClock(), Metrics()
     faults: list[str] = []
     log = quiet_log(faults)
     async with AsyncExitStack() as stack:
-        hub = await stack.enter_async_context(app.open_hub(loaded, now=clock))
+        hub = await stack.enter_async_context(app.open_hub(loaded, clock=clock))
         if face == "readers":  # elsewhere, cached responses must expire by the test clock
             clock.moved = hub.topics.invalidate_all
         # As slow as a guesser deserves, passwords would be most of the time of a test run.

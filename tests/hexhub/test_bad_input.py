@@ -25,6 +25,7 @@ from tests.hexhub.packages import Requirement, crafted, docs, metadata, package
 from tests.hexhub.registry import names
 from tests.hexhub.shared_hub import hub as hub, mara as mara, name as name
 from tests.programs import cannot
+from tests.support.polling import eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -42,7 +43,7 @@ async def traceless(hub: TestHub) -> AsyncIterator[None]:
 
     before = await state()
     yield
-    await hub.settled(lambda: hub.traces() == before[1])
+    await eventually(lambda: hub.traces() == before[1])
     assert await state() == before
     assert (await hub.nobody.get("/health/ready")).status == 200
 

@@ -167,7 +167,7 @@ async def test_a_registry_entry_does_not_compare_each_release_with_each_advisory
 
 
 async def test_changed_releases_of_a_package_share_one_scan_of_its_projects(hub):
-    checks = ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.now)
+    checks = ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.clock)
     checks.changed(Change(1, tuple((Release, (PUBLIC, "core", each)) for each in VERSIONS)))
     with patch.object(projects, "locks_using", wraps=projects.locks_using) as scans:
         await checks.check_changed()

@@ -74,7 +74,7 @@ async def test_s3_trusts_the_same_authorities(urls, tmp_path):
             secret_access_key="test",
             ca_file=tmp_path / "company.pem",
         )
-        async with new_client(bucket) as s3:
+        async with new_client(bucket, connect_s=60) as s3:
             assert (await s3.head_bucket(Bucket="hub"))["ResponseMetadata"]["HTTPStatusCode"] == 200
 
 

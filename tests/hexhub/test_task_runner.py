@@ -9,7 +9,8 @@ from structlog.testing import capture_logs
 from cluster import NoLeader
 from hexhub import task_runner
 from hexhub.task_runner import Batch, BatchFailed, Task, TaskRunner, describe
-from tests.cluster.members import until
+from tests.support.clock import ManualClock
+from tests.support.polling import eventually
 
 HOUR = 3600.0
 
@@ -27,13 +28,51 @@ class Step:
             raise self.errors.pop(0)
 
 
+def stopped_runner(is_leader=lambda: True):
+    clock = ManualClock()
+    clock.stop()
+    return TaskRunner(is_leader, clock)
+
+
+async def advance(runner, *steps_s):
+    await runner.run_until_idle()
+    for seconds in steps_s:
+        runner.clock.advance(seconds)
+        await runner.run_until_idle()
+
+
+async def test_a_task_runs_once_per_interval_and_once_after_a_long_suspension():
+    runner, step = stopped_runner(), Step()
+    async with runner.running([Task("job", step, HOUR)]):
+        for seconds, calls in ((HOUR - 1, 0), (2, 1), (HOUR + 1, 2), (100 * HOUR, 3)):
+            await advance(runner, seconds)
+            assert step.calls == calls
+
+
+async def test_running_until_idle_includes_the_tasks_that_a_run_wakes():
+    runner, wake, second = stopped_runner(), asyncio.Event(), Step()
+
+    async def first():
+        await asyncio.to_thread(int)
+        wake.set()
+
+    tasks = [Task("first", first, None), Task("second", second, HOUR, wake=wake, debounce_s=60)]
+    async with runner.running(tasks):
+        await runner.run_until_idle()
+        assert second.calls == 1
+        wake.set()
+        await asyncio.sleep(0.01)
+        assert second.calls == 1, "the debounce applies again"
+
+
 @pytest.mark.parametrize(
     "error", [OSError("disk"), KeyError("bug"), NoLeader("none"), asyncio.CancelledError()]
 )
 async def test_a_failure_is_logged_counted_and_retried(error):
-    runner, step = TaskRunner(), Step(error, error)
+    runner, step = stopped_runner(), Step(error, error)
     with capture_logs() as logs:
-        await runner.run(Task("job", step, None, retry_s=0.001))
+        async with runner.running([Task("job", step, None)]):
+            await advance(runner, 6, 6, 6)
     status = runner.statuses["job"]
     assert (step.calls, status.failures, status.consecutive_failures) == (3, 2, 0)
     assert status.last_success is not None
@@ -48,7 +87,7 @@ async def test_a_failure_inside_a_task_group_is_retried():
             group.create_task(worker())
 
     async with runner.running([Task("job", step, None, retry_s=0.001)]):
-        await until(lambda: worker.calls == 2)
+        await eventually(lambda: worker.calls == 2)
     assert runner.statuses["job"].failures == 1
 
 
@@ -61,15 +100,16 @@ def test_backoff_doubles_up_to_a_limit():
     assert delays(1) == [1, 2, 4, 4]
 
 
-async def test_a_new_leader_runs_an_overdue_task_without_waiting_an_interval(monkeypatch):
-    monkeypatch.setattr(task_runner, "LEADER_POLL_S", 0.001)
+async def test_a_new_leader_runs_an_overdue_task_without_waiting_an_interval():
     elected, step = asyncio.Event(), Step()
-    runner = TaskRunner(elected.is_set)
+    runner = stopped_runner(elected.is_set)
     async with runner.running([Task("job", step, HOUR, initial_delay_s=0, leader_only=True)]):
-        await until(lambda: any(each.standby for each in runner.statuses.values()))
+        await runner.run_until_idle()
+        assert runner.statuses["job"].standby
         assert (step.calls, runner.statuses["job"].last_success) == (0, None)
         elected.set()
-        await until(lambda: step.calls == 1)
+        await advance(runner, task_runner.LEADER_POLL_S + 1)
+        assert step.calls == 1
 
 
 async def test_a_wake_during_a_run_causes_another_run():
@@ -82,7 +122,7 @@ async def test_a_wake_during_a_run_causes_another_run():
 
     async with TaskRunner().running([Task("job", step, HOUR, wake=wake)]):
         wake.set()
-        await until(lambda: len(runs) == 2)
+        await eventually(lambda: len(runs) == 2)
     assert runs == [False, False]
 
 
@@ -103,7 +143,7 @@ async def test_shutdown_releases_resources_even_if_a_step_swallows_the_cancellat
             await asyncio.Event().wait()
 
     async with TaskRunner().running([Task("job", step, 0.001, resources=resources)]):
-        await until(lambda: events)
+        await eventually(lambda: events)
     assert events == ["started", "released"]
 
 

@@ -8,6 +8,7 @@ from hexhub.formats import signing_key
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
+from tests.support.polling import eventually
 from tests.support.source_registry import PEM, Registry
 
 LICENSE = "license-3f9a1c"
@@ -53,7 +54,7 @@ class World:
 
     async def fetch(self, path=TARBALL):
         response = await self.mara.get(f"/upstreams/oban/{path}")
-        await self.hub.settled(lambda: self.mirror is None or not self.mirror.mirrored.under_way)
+        await eventually(lambda: self.mirror is None or not self.mirror.mirrored.under_way)
         assert self.mirror is None or await self.mirror.copies.flush()
         return response
 

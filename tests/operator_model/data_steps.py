@@ -13,7 +13,7 @@ from hexhub.local import control_socket
 from tests.operator_model.ledger import ORGANIZATION, tarball_path
 from tests.operator_model.membership_steps import add_member, delete_departed, succeed
 from tests.operator_model.site import PATIENCE_S, USER
-from tests.support.members import until
+from tests.support.polling import until
 
 UPLOAD_S_MAX = 20
 """No publish takes this long, so a sweep with this age limit spares uploads in progress."""

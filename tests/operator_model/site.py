@@ -13,7 +13,8 @@ from tests.operator_model.ledger import (
     tarball_path,
 )
 from tests.ports import free_ports
-from tests.support.members import MemberNode, until
+from tests.support.members import MemberNode
+from tests.support.polling import until
 
 PATIENCE_S = 60.0
 NAMES = [f"hub{number}" for number in range(1, 7)]

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives import serialization
 
+from hexhub.clock import utc_now
 from hexhub.domain.catalog import downloads
-from hexhub.hub import utc_now
 from tests.end_to_end.browser.content import ex_doc
 from tests.hexhub import hubs
 from tests.hexhub.http import certificates

@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import http.client
-import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.ports import free_ports
 from tests.support.node import ROOT, RunningNode
-
-T = TypeVar("T")
+from tests.support.polling import PATIENCE_S, until
 
 SECRET = "a secret that all members of the test share, and nobody else"
-PATIENCE_S = 120.0
 PATIENT = f"""
 import runpy
 import cluster.store
@@ -70,18 +67,6 @@ class MemberNode(RunningNode):
         state = self.state()
         members = [each for each in state.get("members", []) if each["reachable"]]
         return bool(state.get("quorum")) and len(members) == count
-
-
-def until(check: Callable[[], T | None], what: str, patience_s: float = PATIENCE_S) -> T:
-    """Look again and again until there is something; the test fails when it takes too long."""
-    deadline = time.monotonic() + patience_s
-    while True:
-        found = check()
-        if found:
-            return found
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {patience_s:.0f} s: {what}")
-        time.sleep(0.1)
 
 
 class Members:

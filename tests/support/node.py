@@ -8,7 +8,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,6 +17,7 @@ from typing import Any
 from hexhub.local import control_socket
 from tests.ports import free_ports
 from tests.support import nursery
+from tests.support.polling import until
 
 ROOT = Path(__file__).resolve().parents[2]
 START_S = 120.0
@@ -159,15 +159,16 @@ class RunningNode:
                 )
 
     def wait_until_live(self) -> None:
-        deadline = time.monotonic() + START_S
-        while not self._is_live():
-            if self.process.poll() is not None:
-                raise AssertionError(f"the node ended while starting:\n{self.log_text()}")
-            if time.monotonic() > deadline:
-                self.process.kill()
-                self.process.wait()
-                raise AssertionError(f"the node did not answer:\n{self.log_text()}")
-            time.sleep(0.03)
+        def is_live() -> bool:
+            assert self.process.poll() is None, f"the node ended while starting:\n{self.log_text()}"
+            return self._is_live()
+
+        try:
+            until(is_live, lambda: f"the node responds:\n{self.log_text()}")
+        except AssertionError:
+            self.process.kill()
+            self.process.wait()
+            raise
 
     def _is_live(self) -> bool:
         """Whether it answers; one that is to be alone has its tables then."""
@@ -221,8 +222,10 @@ class RunningNode:
     def operator(self, method: str, path: str, **body: object) -> Any:
         """What the node answers its operator; it must be a good answer, once it can give one."""
         folder = self.root / self.environment["DATA_DIR"]
-        deadline = time.monotonic() + START_S
-        while True:
+        status, value = 0, None
+
+        def responds() -> bool:
+            nonlocal status, value
             try:
                 status, value = control_socket.request(
                     folder, method, path, body or None, timeout_s=COMMAND_S
@@ -232,9 +235,9 @@ class RunningNode:
                 if self.process.poll() is not None:
                     raise
                 status, value = 503, "the control socket does not exist"
-            if status != 503 or time.monotonic() > deadline:
-                break
-            time.sleep(0.05)
+            return status != 503
+
+        until(responds, lambda: f"{method} {path}: {status} {value}")
         assert status < 400, f"{method} {path}: {status} {value}"
         return value
 

@@ -12,6 +12,7 @@ from typing import Any
 from aiohttp.web import Application, AppRunner, Request, Response, SockSite
 
 from hexhub.http.listening import bind
+from tests.support.polling import eventually
 
 
 @dataclass
@@ -39,11 +40,9 @@ class Receiver:
     hangs: bool = False
     says: str = ""
 
-    async def until(self, count: int, within_s: float = 120.0) -> list[Message]:
+    async def until(self, count: int) -> list[Message]:
         """The messages, once there are so many."""
-        async with asyncio.timeout(within_s):
-            while len(self.messages) < count:  # noqa: ASYNC110 - nothing tells of it
-                await asyncio.sleep(0.01)
+        await eventually(lambda: len(self.messages) >= count, f"{count} webhook requests")
         return self.messages
 
 

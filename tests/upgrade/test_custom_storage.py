@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 import pytest
 
+from hexhub.clock import utc_now
 from hexhub.errors import NotFound
-from hexhub.hub import utc_now
 from hexhub.node import components
 from hexhub.storage import Storage
 from hexhub.storage.ownership import DeletionRefused

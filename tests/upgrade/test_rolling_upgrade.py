@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from hexhub import __version__
-from hexhub.hub import utc_now
+from hexhub.clock import utc_now
 from hexhub.schema import schema
 from tests.end_to_end import balancers
 from tests.end_to_end.traffic import Traffic, sha256

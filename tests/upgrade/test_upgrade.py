@@ -14,7 +14,7 @@ from click.testing import CliRunner
 
 from hexhub.cli import hexhub
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
-from hexhub.hub import utc_now
+from hexhub.clock import utc_now
 from hexhub.schema import schema
 from tests.hexhub.packages import docs, package
 from tests.support.members import Members, start, until

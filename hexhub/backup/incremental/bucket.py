@@ -13,6 +13,7 @@ import msgspec
 
 from hexhub.backup import SMALL_MAX, Header, InvalidBackup, catalog
 from hexhub.backup.incremental import manifest
+from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import s3_client
 from hexhub.storage.damage import Damaged
@@ -181,10 +182,10 @@ class BackupBucket(S3Storage):
 
 
 @asynccontextmanager
-async def connect(settings: Bucket) -> AsyncIterator[BackupBucket]:
+async def connect(settings: Bucket, clock: Clock = SYSTEM_CLOCK) -> AsyncIterator[BackupBucket]:
     """Open a client for the duration of the block. Raises CannotStart without the `s3` extra."""
     await asyncio.to_thread(s3_client.preload)
-    bucket = await BackupBucket.connect(settings)
+    bucket = await BackupBucket.connect(settings, clock)
     try:
         yield bucket
     finally:

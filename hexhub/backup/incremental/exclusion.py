@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
@@ -47,14 +46,15 @@ class Lease:
     @asynccontextmanager
     async def confirmed(self) -> AsyncIterator[None]:
         """Confirm ownership and the lease, and abort the block long before the lease can expire."""
-        deadline = time.monotonic() + 2 * RENEW_S
+        clock = self._source.clock
+        deadline = clock.monotonic() + 2 * RENEW_S
         await self.renew()
         if await self._ownership.require_owner(self._bucket) != self.owner:
             raise NotOwner("the backup destination was claimed or emptied during the backup")
         try:
-            if time.monotonic() >= deadline:
+            if clock.monotonic() >= deadline:
                 raise TimeoutError
-            async with asyncio.timeout(deadline - time.monotonic()):
+            async with asyncio.timeout(deadline - clock.monotonic()):
                 yield
         except TimeoutError:
             raise Unavailable("the backup bucket did not respond in time") from None
@@ -74,7 +74,7 @@ async def hold(
 
     async def keep_alive() -> None:
         while True:
-            await asyncio.sleep(RENEW_S)
+            await source.clock.sleep(RENEW_S)
             with suppress(ClusterError):  # `confirmed` detects a lost lease
                 await lease.renew()
 

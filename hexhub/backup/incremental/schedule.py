@@ -22,6 +22,7 @@ from hexhub.backup.incremental.upload import Uploader
 from hexhub.backup.read import Summary
 from hexhub.backup.schedule import IncompleteBackup, Schedule
 from hexhub.backup.write import Source
+from hexhub.clock import Clock
 from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.s3_url import S3Url
@@ -57,6 +58,7 @@ class BucketSchedule(Schedule):
 
     bucket: Bucket
     scratch: Path
+    clock: Clock
     _cache: _Cache | None = None
     _known: list[Entry] = field(default_factory=list)
 
@@ -72,19 +74,22 @@ class BucketSchedule(Schedule):
     async def _open_briefly(self) -> AsyncIterator[BackupBucket]:
         """Connect for a waiting user, who should not sit through all of the SDK's retries."""
         try:
-            async with connect(self.bucket) as bucket, asyncio.timeout(LOOKUP_TIMEOUT_S):
+            async with (
+                connect(self.bucket, self.clock) as bucket,
+                asyncio.timeout(LOOKUP_TIMEOUT_S),
+            ):
                 yield bucket
         except TimeoutError:
             raise Unavailable(f"the backup bucket {self.bucket.name} did not respond") from None
 
     async def verify(self, name: str, progress: Progress) -> Summary:
-        async with connect(self.bucket) as bucket:
+        async with connect(self.bucket, self.clock) as bucket:
             return await BucketBackup(bucket, await bucket.read_manifest(name)).verify(progress)
 
     async def _is_due(self, source: Source) -> bool:
         if not self._is_due_after(self._known, source.now()):
             return False
-        async with connect(self.bucket) as bucket:
+        async with connect(self.bucket, self.clock) as bucket:
             # Another hub's backups do not count.
             await self.ownership(source).require_owner(bucket)
             self._known = await bucket.entries()
@@ -93,7 +98,7 @@ class BucketSchedule(Schedule):
     async def _create(self, source: Source, progress: Progress, rescan: bool) -> Outcome:
         before = self.written_bytes
         async with (
-            connect(self.bucket) as bucket,
+            connect(self.bucket, self.clock) as bucket,
             exclusion.hold(bucket, source, self.ownership(source)) as lease,
         ):
             cache = await self._load_cache(bucket, lease, source, rescan)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import shutil
 import tempfile
-import time
 from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from hexhub.clock import Clock
 from hexhub.errors import NotFound, StorageFull
 from hexhub.mirror.sources import git_program
 from hexhub.schema import SourceRepository
@@ -28,19 +28,22 @@ STAGING = "staging"
 class LocalCopies:
     """`disk_reserve` is the free space that the Raft log needs on the same disk."""
 
-    def __init__(self, folder: Path, store: Store, storage: Storage, disk_reserve: int) -> None:
+    def __init__(
+        self, folder: Path, store: Store, storage: Storage, disk_reserve: int, clock: Clock
+    ) -> None:
+        self._clock = clock
         self._folder = folder.absolute()
         self._store = store
         self._storage = storage
         self._disk_reserve = disk_reserve
         self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
         self._built: dict[str, tuple[object, ...]] = {}
-        self._used_at = defaultdict[str, float](time.monotonic)
+        self._used_at = defaultdict[str, float](clock.monotonic)
         shutil.rmtree(self._folder / STAGING, ignore_errors=True)
 
     def current(self, row: SourceRepository) -> Path | None:
         """Return the copy if it matches the row."""
-        self._used_at[row.id] = time.monotonic()
+        self._used_at[row.id] = self._clock.monotonic()
         folder = self._folder / row.id
         is_built = self._built.get(row.id) == _content(row) and (folder / "HEAD").exists()
         return folder if is_built else None
@@ -113,7 +116,7 @@ class LocalCopies:
         """Delete the copies that were unused for a week, or whose IDs are not `stored`."""
         for folder in await asyncio.to_thread(lambda: list(self._folder.glob("*"))):
             id = folder.name
-            idle_s = time.monotonic() - self._used_at[id]
+            idle_s = self._clock.monotonic() - self._used_at[id]
             # A repository may have been added since `stored` was read.
             if id != STAGING and idle_s > (UNUSED_FOR_S if id in stored else 60):
                 async with self._locks[id]:

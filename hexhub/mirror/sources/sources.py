@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cachetools import LRUCache
 
 from cluster import Change, Record
+from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
@@ -46,17 +45,17 @@ class Sources:
         *,
         folder: Path,
         marker: str,
-        now: Callable[[], datetime],
+        clock: Clock,
     ) -> None:
         self._node = node
         self._store = store = node.store
         self._storage = storage
         self._settings = settings
         self.origins = Origins(store, settings, marker)
-        self.files = SourceFiles(store, storage, spool, self.origins, now)
-        copies = LocalCopies(folder, store, storage, node.settings.disk_reserve)
+        self.files = SourceFiles(store, storage, spool, self.origins, clock.now)
+        copies = LocalCopies(folder, store, storage, node.settings.disk_reserve, clock)
         self.repositories = SourceRepositories(
-            store, storage, spool, self.origins, copies, settings, now
+            store, storage, spool, self.origins, copies, settings, clock.now
         )
         self.git_clients = asyncio.Semaphore(CLIENTS_MAX)
         """Limits the git processes that serve clients."""

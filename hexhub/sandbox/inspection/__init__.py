@@ -15,14 +15,13 @@ from functools import partial
 
 import msgspec
 
+from hexhub.clock import Clock
 from hexhub.formats.tarball import Tarball
 from hexhub.sandbox.secret_scan import ScanResult, parse_scan_result
 from hexhub.sandbox.worker import Attachment, TaskTimeout, Worker, WorkerUnavailable
 
 BATCH_SIZE_MAX = 256 * 1024
 """Maximum batch size in bytes. A larger tarball is sent alone."""
-TIME_S = 0.25
-"""CPU time limit per batch, so that a slow tarball does not delay later ones."""
 RESTART_DELAY_S = 60.0
 """Backoff after the worker process fails to start."""
 
@@ -49,7 +48,8 @@ class _Request:
 class TarballInspector:
     """Queues tarballs in arrival order and sends them to the worker process in batches."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
         self._worker = Worker("hexhub.sandbox.inspection.process", keep_alive=True)
         self._waiting: deque[_Request] = deque()
         self._running: asyncio.Task[None] | None = None
@@ -57,10 +57,9 @@ class TarballInspector:
 
     async def read(self, data: bytes) -> InspectionResult | None:
         """Validate and scan a tarball. Return None if the worker produced no result."""
-        loop = asyncio.get_running_loop()
-        if loop.time() < self._not_before:
+        if self._clock.monotonic() < self._not_before:
             return None
-        request = _Request(data, loop.create_future())
+        request = _Request(data, asyncio.get_running_loop().create_future())
         self._waiting.append(request)
         if self._running is None:
             self._running = asyncio.create_task(self._run())
@@ -99,12 +98,14 @@ class TarballInspector:
         }
         attached = Attachment(len(data), partial(_single_chunk, data))
         try:
-            answers, _ = await self._worker.run_task("", work, TIME_S, attached)
+            answers, _ = await self._worker.run_task(
+                "", work, self._clock.timings.inspection_s, attached
+            )
         except TaskTimeout:
             answers = None
         except (WorkerUnavailable, OSError):
             answers = None
-            self._not_before = asyncio.get_running_loop().time() + RESTART_DELAY_S
+            self._not_before = self._clock.monotonic() + RESTART_DELAY_S
         if answers is None:
             return [None] * len(batch)
         return [None if answer is None else _decode_result(answer) for answer in answers]

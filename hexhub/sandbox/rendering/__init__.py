@@ -16,12 +16,9 @@ from cachetools import LRUCache
 
 from hexhub.sandbox.pool import WorkerPool
 from hexhub.sandbox.worker import CpuStarvation, TaskTimeout, WorkerUnavailable
+from hexhub.timings import Timings
 
-MAX_WAIT_S = 1.0
-"""How long a page waits for rendered text by default."""
 QUICK_S = 0.4
-TIME_S = 4.0
-"""CPU time limit per task."""
 SIZE_MAX = 4_000_000
 WAITING_MAX = 64
 ACCOUNT_WAITING_MAX = 16
@@ -43,7 +40,8 @@ class RenderPending(RenderLimitExceeded):
 class Renderer:
     """Runs rendering tasks in a worker pool and caches their results."""
 
-    def __init__(self) -> None:
+    def __init__(self, timings: Timings) -> None:
+        self._timings = timings
         self._pool = WorkerPool("hexhub.sandbox.rendering.process")
         self._running: dict[tuple[str, ...], asyncio.Task[Any]] = {}
         self._waiting: Counter[str] = Counter()
@@ -77,8 +75,9 @@ class Renderer:
                 self._render_and_cache(key, account, {"kind": kind, **values})
             )
             self._running[key] = task
+        wait_s = self._timings.render_wait_s if max_wait_s is None else max_wait_s
         try:
-            async with asyncio.timeout(MAX_WAIT_S if max_wait_s is None else max_wait_s):
+            async with asyncio.timeout(wait_s):
                 await asyncio.shield(task)
         except TimeoutError:
             raise RenderPending("this is still being rendered") from None
@@ -110,7 +109,9 @@ class Renderer:
         if len(msgspec.msgpack.encode(work)) > SIZE_MAX:
             return _LIMIT_EXCEEDED
         try:
-            return await self._pool.run_task(account, work, quick_s=QUICK_S, slow_s=TIME_S)
+            return await self._pool.run_task(
+                account, work, quick_s=QUICK_S, slow_s=self._timings.render_s
+            )
         except CpuStarvation as error:
             # The input may be fine, so this failure must not be cached.
             raise WorkerUnavailable from error

@@ -34,7 +34,6 @@ from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 SECRET_MIN = 32
-KEEPALIVE_S = 20.0
 EMPTY_GZIP_MEMBER = gzip.compress(b"", mtime=0)
 
 
@@ -52,7 +51,7 @@ async def create(call: Call) -> StreamResponse:
         passphrase=passphrase,
         tables_only=parameters.flag(call, "tables_only"),
     )
-    pieces = _keep_alive(pieces)
+    pieces = _keep_alive(pieces, call.hub.timings.backup_keepalive_s)
     first = await anext(pieces)  # an early error returns a status instead of truncating the stream
     body = _until_revoked(call, _all(first, pieces))
     return Streamed(200, {"Content-Type": "application/gzip"}, body)
@@ -69,11 +68,11 @@ async def _until_revoked(call: Call, pieces: AsyncIterator[bytes]) -> AsyncItera
         yield piece
 
 
-async def _keep_alive(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def _keep_alive(pieces: AsyncIterator[bytes], interval_s: float) -> AsyncIterator[bytes]:
     """Send empty gzip members until the snapshot is ready, so that a proxy does not time out."""
     first = asyncio.ensure_future(anext(pieces))
     try:
-        while not (await asyncio.wait([first], timeout=KEEPALIVE_S))[0]:
+        while not (await asyncio.wait([first], timeout=interval_s))[0]:
             yield EMPTY_GZIP_MEMBER
     except BaseException:
         first.cancel()

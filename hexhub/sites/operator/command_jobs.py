@@ -21,9 +21,6 @@ from hexhub.sites.operator.jobs import describe_job
 from hexhub.sites.operator.pipeline import READ, json_response, operator_origin
 from hexhub.tasks.jobs import Progress
 
-INLINE_READ_S = 2.0
-"""Below the shortest read timeout of the generated load balancer configurations."""
-
 
 def request_key(call: Call) -> str:
     """Identify a request across retries, or return "" if it has no idempotency key.
@@ -53,7 +50,7 @@ async def run(call: Call, behavior: Behavior, handler: Handler) -> StreamRespons
     reading = asyncio.ensure_future(handler(call))
     started = None
     try:
-        await asyncio.wait([reading], timeout=INLINE_READ_S)
+        await asyncio.wait([reading], timeout=call.hub.timings.inline_read_s)
         if reading.done():
             return reading.result()
         try:

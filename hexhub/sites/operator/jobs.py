@@ -29,8 +29,6 @@ from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
-RESULT_WAIT_S = 1.0
-
 
 @routes.get("/jobs", allow=READ)
 @Spec(paginated=True)
@@ -64,7 +62,7 @@ async def show_result(call: Call) -> StreamResponse:
     progress = call.hub.jobs.progress_of(job.id)
     if progress is not None:
         with suppress(TimeoutError):
-            await asyncio.wait_for(progress.ended.wait(), RESULT_WAIT_S)
+            await asyncio.wait_for(progress.ended.wait(), call.hub.timings.job_result_wait_s)
     output = msgspec.Raw(progress.output) if progress and progress.output else None
     return json_response(describe_job(call, job) | {"response": output})
 

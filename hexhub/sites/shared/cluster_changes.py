@@ -121,6 +121,7 @@ async def _apply(hub: Hub, change: MemberChange, references: References) -> Outc
     copy = None
     if disk := storage_sharing.disk_for_member_change(hub, leaving=change.action == "leave"):
         copy = ObjectCopy(
+            clock=hub.clock,
             inventory=disk.inventory,
             members=node.members,
             targets=sorted(after),

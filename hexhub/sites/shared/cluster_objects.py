@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 import msgspec
 
 from cluster import Change, Member, Record, Store
+from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
 from hexhub.errors import Unavailable
@@ -18,9 +18,6 @@ from hexhub.storage.inventory import Inventory, scarce
 
 POLL_MIN_S = 0.2
 POLL_MAX_S = 5.0
-NO_RESPONSE_S = 10.0
-"""How long a member whose inventory is needed may fail to report it."""
-STALL_S = 120.0
 
 
 class LostObject(msgspec.Struct, frozen=True):
@@ -91,6 +88,7 @@ class ObjectCopy:
     them as wanted. An interrupted copy therefore continues, and a later one resumes it.
     """
 
+    clock: Clock
     inventory: Inventory
     members: Callable[[], Sequence[Member]]
     targets: Sequence[str]
@@ -117,22 +115,22 @@ class ObjectCopy:
         await self._compare(fetch=False)
         if not self.pending:
             return True
-        progress_at = responded_at = time.monotonic()
+        progress_at = responded_at = self.clock.monotonic()
         deadline = progress_at + wait_s
         while True:
             check()
-            before, started = len(self.pending), time.monotonic()
+            before, started = len(self.pending), self.clock.monotonic()
             silent = await self._compare(fetch=True)
-            now = time.monotonic()
+            now = self.clock.monotonic()
             if len(self.pending) < before:
                 progress_at = now
             if not silent:
                 responded_at = now
             if not self.pending or (now >= deadline and not silent):
                 return False
-            if now - responded_at > NO_RESPONSE_S:
+            if now - responded_at > self.clock.timings.copy_no_response_s:
                 raise Unavailable(f"cannot list the objects on {', '.join(sorted(silent))}")
-            if now - progress_at > STALL_S:
+            if now - progress_at > self.clock.timings.copy_stall_s:
                 names = ", ".join(name for name, count in self.missing.items() if count)
                 raise Unavailable(
                     f"{before} objects could not be copied to {names} (check the disk space and "

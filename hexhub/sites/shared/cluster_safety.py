@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from contextlib import closing
 
 from cluster import NoLeader
@@ -55,7 +54,11 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
     if await hub.storage.reachability.delays_writes():
         raise Unavailable(f"another voter cannot connect to {node.settings.name} yet")
     copy = ObjectCopy(
-        inventory=hub.storage.inventory, members=node.members, targets=names, copies=len(names)
+        inventory=hub.storage.inventory,
+        members=node.members,
+        targets=names,
+        copies=len(names),
+        clock=hub.clock,
     )
     with closing(References(hub.store)) as references:
         await copy.run(await references.take(), wait_s)
@@ -72,9 +75,9 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
 async def _require_voters(hub: Hub, index: int) -> None:
     if names := await hub.node.unresponsive_voters():
         raise Unavailable(f"no response from {', '.join(names)}")
-    deadline = time.monotonic() + CATCH_UP_S
+    deadline = hub.clock.monotonic() + CATCH_UP_S
     while behind := [member for member in hub.node.voters() if member.applied < index]:
-        if time.monotonic() > deadline:
+        if hub.clock.monotonic() > deadline:
             lags = (f"{each.name} is {index - each.applied} entries behind" for each in behind)
             raise Unavailable(", ".join(lags))
         await asyncio.sleep(POLL_S)

@@ -18,10 +18,6 @@ from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
 from hexhub.storage.unpacked import Pack, PackedFile
 
 FILE_MAX = 300_000
-TIME_S = 2.5
-"""The time limit for diffing a page. Remaining files can be opened individually."""
-HIGHLIGHT_TIMEOUT_S = 1.0
-"""How long a page waits for highlighting. Unfinished files are plain until the next request."""
 OPEN_LINES = 200
 """A file with more changed lines than this starts collapsed."""
 LINES_MAX = 600
@@ -105,7 +101,7 @@ async def compare(
     """
     found, lines, length = [], 0, 0
     clock = asyncio.get_running_loop().time
-    until = clock() + TIME_S
+    until = clock() + call.hub.timings.diff_s
     for path in paths:
         if path.endswith(GENERATED_SUFFIXES):
             found.append(FileDiff(path, _kind(before, after, path), [], later=True))
@@ -118,7 +114,7 @@ async def compare(
         else:
             lines, length = lines + each.shown, length + each.length
         found.append(each)
-    until = clock() + HIGHLIGHT_TIMEOUT_S
+    until = clock() + call.hub.timings.diff_highlight_s
     for at, each in enumerate(found):
         if each.hunks and not each.later and clock() < until:
             found[at] = await _highlight(call, account, before, after, each, until - clock())
@@ -135,8 +131,9 @@ async def compare_one(
     ignore_whitespace: bool = False,
 ) -> FileDiff:
     """Diff a single file, ignoring the page size limits."""
-    found = await _diff_file(call, account, before, after, path, TIME_S, ignore_whitespace)
-    return await _highlight(call, account, before, after, found, HIGHLIGHT_TIMEOUT_S)
+    timings = call.hub.timings
+    found = await _diff_file(call, account, before, after, path, timings.diff_s, ignore_whitespace)
+    return await _highlight(call, account, before, after, found, timings.diff_highlight_s)
 
 
 async def _highlight(

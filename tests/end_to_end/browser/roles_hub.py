@@ -38,6 +38,7 @@ from tests.support.issuer import issuing
 from tests.support.locks import mix_lock
 from tests.support.node import PASSWORD
 from tests.support.packages import Requirement, docs_archive, tarball
+from tests.support.polling import eventually
 from tests.support.receiver import receiver
 from tests.support.source_registry import PEM
 
@@ -108,14 +109,12 @@ class RolesHub:
 
     async def _finish_jobs(self) -> None:
         node = self.hub.hub.node.settings.name
-        await self.hub.settled(
-            lambda: all(job.ended_at for job in self.rows(s.Job) if job.node == node)
-        )
+        await eventually(lambda: all(job.ended_at for job in self.rows(s.Job) if job.node == node))
 
     async def _cache_release(self) -> None:
         for path in ("names", f"packages/{MIRRORED}", f"tarballs/{MIRRORED}-1.4.0.tar"):
             assert (await self.hub.nobody.get(f"/repo/{path}")).status == 200
-        await self.hub.settled(lambda: any(".tar" in row.path for row in self.rows(s.CachedFile)))
+        await eventually(lambda: any(".tar" in row.path for row in self.rows(s.CachedFile)))
 
     async def api(self, user: str, method: str, path: str, value: object = None) -> Any:
         body = {"data": value} if isinstance(value, bytes) else {"json": value}
@@ -318,7 +317,7 @@ async def _serving(folder: Path) -> AsyncIterator[RolesHub]:
             "smtp_url": f"smtp://127.0.0.1:{mailbox.port}",
         }
         hub = await enter(hubs.running(folder / "hub", listen_on=port, **settings))
-        sso.now = hub.clock
+        sso.now = hub.clock.now
         site = RolesHub(hub, sso, endpoint.url, issuer.url, asyncio.get_running_loop())
         await site.add_accounts()
         await site.add_packages()

@@ -9,8 +9,8 @@ from playwright.sync_api import Page, expect
 
 from tests.end_to_end.browser.conftest import Window, decoded, sign_in
 from tests.end_to_end.browser.content import Filled
-from tests.support.members import until
 from tests.support.packages import tarball
+from tests.support.polling import until
 
 
 def test_a_package_is_found_while_typing_and_opened_by_keyboard(page: Page) -> None:

@@ -9,7 +9,7 @@ import pyotp
 import pytest
 from playwright.sync_api import expect
 
-from hexhub.hub import utc_now
+from hexhub.clock import utc_now
 from tests.support import provider
 from tests.support.issuer import issuing_beside
 from tests.support.node import COMMAND_S, ROOT, RunningNode, run

@@ -13,9 +13,9 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from tests.end_to_end.browser.conftest import PATIENCE_MS, sign_in
-from tests.support.members import until
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import tarball
+from tests.support.polling import until
 
 
 @pytest.fixture(scope="module")

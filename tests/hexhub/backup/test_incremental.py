@@ -540,7 +540,7 @@ async def test_an_incomplete_file_restores_with_exit_code_0_as_in_earlier_releas
 
 
 async def test_the_backups_page_reports_an_unresponsive_bucket(site, monkeypatch):
-    monkeypatch.setattr("hexhub.sites.web.admin.backups.LISTING_TIMEOUT_S", 0.01)
+    site.node.hub.timings.backup_listing_s = 0.01
     monkeypatch.setattr(site.schedule, "entries", asyncio.Event().wait)
     await site.node.hub.user("root", password="a good password", admin=True)
     browser = Browser(site.node.hub)

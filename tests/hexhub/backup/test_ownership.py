@@ -19,19 +19,20 @@ from hexhub.cli.checks_backups import check_backups
 from hexhub.cli.checks_storage import check_storage
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
-from hexhub.storage import fence, ledger
+from hexhub.storage import ledger
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.ownership import EMPTY_PREDECESSOR
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.storage.maintenance import (
     backdate,
     doctor,
-    fast_scans as fast_scans,
     path_of,
     plant,
     publish,
     run_task,
+    storage_checks_only as storage_checks_only,
 )
+from tests.support.clock import ManualClock
 
 SECRET = "0123456789abcdef" * 4
 
@@ -58,6 +59,7 @@ class Site:
     async def start(self, name, **more):
         async with operated(self.folder / name, **(self.settings | more)) as node:
             node.hub.clock.ahead = self.elapsed
+            node.hub.timings.probation_s = 0
             yield node
 
     def copy(self, source, target):
@@ -106,12 +108,11 @@ class Site:
 
 
 @pytest.fixture
-def site(tmp_path, monkeypatch, fast_scans):
+def site(tmp_path, monkeypatch, storage_checks_only):
     def checks(options):
         return [*check_storage(options), *check_backups(options)]
 
     monkeypatch.setattr("hexhub.cli.doctor.run_checks", checks)
-    monkeypatch.setattr(fence, "PROBATION_S", 0)
     return Site(tmp_path)
 
 
@@ -291,12 +292,15 @@ async def test_an_idle_original_objects_to_a_clone_that_acts_first(site, monkeyp
                 removals.remove_package, OPERATOR, "hexpm", "acorn", "test", hub.now()
             )
 
-            async def pass_probation(seconds):
+            async def pass_probation(seconds, wake=None):
+                if wake is not None:  # a background task
+                    await ManualClock.sleep(hub.clock, seconds, wake=wake)
+                    return
                 waited.append(seconds)
                 await run_task(original.hub, ("storage", "backup")[len(waited) - 1] + "_ownership")
 
-            monkeypatch.setattr(fence, "PROBATION_S", 600)
-            monkeypatch.setattr("hexhub.storage.ownership.sleep", pass_probation)
+            hub.timings.probation_s = 600
+            monkeypatch.setattr(hub.clock, "sleep", pass_probation)
             await run_task(clone.hub, "removed_objects")
             for node in (clone, original):
                 await site.assert_blocked(node)

@@ -14,6 +14,7 @@ from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.ownership import BackupOwnership, NotOwner
 from hexhub.errors import Unavailable
+from tests.support.clock import ManualClock
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 A, B = b"a" * 32, b"b" * 32
@@ -140,13 +141,12 @@ async def test_pruning_distrusts_a_listing_without_the_new_backup():
         await prune.prune(bucket, Mock(), Inventory(), "newest", 7)
 
 
-async def test_a_lease_is_not_confirmed_after_a_takeover_or_a_long_check(monkeypatch):
-    ownership = AsyncMock()
-    lease = exclusion.Lease(Mock(), Mock(), ownership, "ours", "token", None)
-    lease.renew = AsyncMock()
-    for owner, seconds, error in (("theirs", 60, NotOwner), ("ours", 0, Unavailable)):
+async def test_a_lease_is_not_confirmed_after_a_takeover_or_a_long_check():
+    ownership, clock = AsyncMock(), ManualClock()
+    lease = exclusion.Lease(Mock(), Mock(clock=clock), ownership, "ours", "token", None)
+    lease.renew = AsyncMock(side_effect=lambda: clock.advance(2 * exclusion.RENEW_S))
+    for owner, error in (("theirs", NotOwner), ("ours", Unavailable)):
         ownership.require_owner.return_value = owner
-        monkeypatch.setattr(exclusion, "RENEW_S", seconds)
         with pytest.raises(error):
             async with lease.confirmed():
                 pytest.fail("the block must not run")
@@ -239,10 +239,11 @@ async def test_a_destination_without_its_marker_or_a_refused_claim_changes_nothi
 
 
 async def test_the_lease_is_renewed_while_it_is_held_and_then_released(monkeypatch):
-    monkeypatch.setattr(exclusion, "RENEW_S", 0)
-    renewed, source = asyncio.Event(), Mock()
+    renewed, source = asyncio.Event(), Mock(clock=ManualClock())
     monkeypatch.setattr(exclusion.Lease, "renew", AsyncMock(side_effect=renewed.set))
     transact = source.node.store.transact = AsyncMock()
     async with asyncio.timeout(60), exclusion.hold(Mock(), source, AsyncMock()) as lease:
+        await source.clock.wait_for_sleeper(exclusion.RENEW_S)
+        source.clock.advance(exclusion.RENEW_S)
         await renewed.wait()
     transact.assert_awaited_with(exclusion.backups.renew_lease, lease.token, None)

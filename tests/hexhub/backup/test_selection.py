@@ -7,6 +7,7 @@ import pytest
 from hexhub import config
 from hexhub.backup import catalog
 from hexhub.backup.incremental.prune import select_retained
+from hexhub.clock import Clock
 from hexhub.errors import CannotStart
 from hexhub.node.components import backup_schedule
 
@@ -73,7 +74,7 @@ def test_the_backup_bucket_defaults_to_the_storage_settings(tmp_path):
         "HEXHUB_S3_ENCRYPTION": "aws:kms",
         "HEXHUB_S3_KMS_KEY": "key",
     }
-    schedule = backup_schedule(config.load(settings, checkout=tmp_path))
+    schedule = backup_schedule(config.load(settings, checkout=tmp_path), Clock())
     assert (schedule.location, schedule.every) == ("s3://copies/a/b", timedelta(minutes=5))
     bucket = schedule.bucket
     assert (bucket.endpoint, bucket.session_token, bucket.kms_key) == (
@@ -86,7 +87,7 @@ def test_the_backup_bucket_defaults_to_the_storage_settings(tmp_path):
         "HEXHUB_BACKUP_S3_ACCESS_KEY_ID": "own",
         "HEXHUB_BACKUP_S3_SECRET_ACCESS_KEY": "other",
     }
-    bucket = backup_schedule(config.load(settings, checkout=tmp_path)).bucket
+    bucket = backup_schedule(config.load(settings, checkout=tmp_path), Clock()).bucket
     assert (bucket.region, bucket.access_key_id) == ("eu-west-1", "own")
     assert (bucket.session_token, bucket.kms_key) == (None, None)
 

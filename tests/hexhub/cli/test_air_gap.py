@@ -26,6 +26,7 @@ from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.mirrors import mirror_settings
 from tests.hexhub.packages import Requirement, docs, package
 from tests.support.locks import mix_lock
+from tests.support.polling import eventually
 
 
 @dataclass
@@ -441,7 +442,7 @@ async def test_add_waits_for_a_download_that_outlasts_the_client_timeout(world):
     mirror.verified.tarball = replace(mirror.verified.tarball, wait_s=0)
     world.between.hold()
     adding = asyncio.create_task(succeed(node, "add", "oak"))
-    await node.hub.settled(lambda: world.between.requests[f"/{path}"] > 0)
+    await eventually(lambda: world.between.requests[f"/{path}"] > 0)
     world.between.gate.set()
     assert statuses(await adding)[path] == "fetched"
 

@@ -25,12 +25,9 @@ from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.formats import admin_requests
 from hexhub.http import forwarding
-from hexhub.node import app
 from hexhub.schema import AuditRecord, Job
 from hexhub.sites import operator
 from hexhub.sites.operator import (
-    command_jobs,
-    jobs as job_routes,
     remote_execution,
     scheduled_backups,
 )
@@ -40,6 +37,7 @@ from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
 from tests.hexhub.sites.web.admin.test_admin_everywhere import _node
 from tests.ports import free_ports
+from tests.support.polling import eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -74,7 +72,6 @@ async def pair(tmp_path_factory):
     nodes = "a@127.0.0.1:{},b@127.0.0.1:{}".format(*free_ports(2))
     async with AsyncExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
-        patch.setattr(app, "LAST_FLUSH_S", 0.1)
         patch.setattr(cluster_transport, "RETRY_DELAYS_S", (0, 0))
         patch.setattr(job_polling, "RECONNECT_INTERVAL_S", 0)
         a, b = await asyncio.gather(
@@ -100,7 +97,7 @@ async def compaction(pair, monkeypatch):
     monkeypatch.setattr(pair.b.hub.node, "compact", compact)
     yield gate
     gate.set()
-    await pair.b.settled(lambda: not pair.b.hub.jobs._active)
+    await eventually(lambda: not pair.b.hub.jobs._active)
 
 
 def drop_responses(monkeypatch, member, *suffixes):
@@ -254,11 +251,16 @@ async def test_results_require_the_permission_to_run_the_job(pair):
     assert (listed["id"], listed["result"]) == (job["id"], "")
 
 
+def set_timing(pair, monkeypatch, name, seconds):
+    for node in (pair.a, pair.b):
+        monkeypatch.setattr(node.timings, name, seconds)
+
+
 async def test_only_a_slow_read_becomes_a_job(pair, monkeypatch):
-    monkeypatch.setattr(command_jobs, "INLINE_READ_S", 60)
+    set_timing(pair, monkeypatch, "inline_read_s", 60)
     quick = await pair("storage", "stats", key=pair.read_key)
     assert "storage stats" not in (await pair("job", "list")).out
-    monkeypatch.setattr(command_jobs, "INLINE_READ_S", 0)
+    set_timing(pair, monkeypatch, "inline_read_s", 0)
     assert await pair("storage", "stats", key=pair.read_key) == quick
     assert await pair("job", "attach", (await pair.newest_job())["id"], key=pair.read_key) == quick
 
@@ -272,7 +274,7 @@ async def test_jobs_are_limited_and_compaction_cannot_be_stopped(pair, compactio
 
 
 async def test_a_stopped_job_is_not_a_success(pair, monkeypatch):
-    monkeypatch.setattr(job_routes, "RESULT_WAIT_S", 0.01)
+    set_timing(pair, monkeypatch, "job_result_wait_s", 0.01)
     monkeypatch.setattr(
         pair.b.hub.files.integrity, "verify", lambda *_, **__: asyncio.Event().wait()
     )
@@ -329,7 +331,7 @@ async def test_an_interrupted_command_suggests_attaching_on_the_same_hub(pair, m
 async def test_a_suspended_user_loses_the_result_of_a_running_job(pair, compaction):
     otto = await pair.a.user("otto", admin=True, permissions=("admin",))
     command = asyncio.create_task(pair("compact", "--node", "b", key=otto.authorization))
-    await pair.b.settled(lambda: compaction.calls)
+    await eventually(lambda: compaction.calls)
     await pair.start("/users/otto/suspend")
     result = await command
     assert (result.code, result.out, "may still be running" in result.err) == (4, "", True)
@@ -402,7 +404,7 @@ async def test_a_truncated_backup_leaves_the_previous_file(
 
 
 async def test_a_backup_sends_data_during_a_slow_snapshot(pair, tmp_path, monkeypatch):
-    monkeypatch.setattr(operator.backup, "KEEPALIVE_S", 0)
+    set_timing(pair, monkeypatch, "backup_keepalive_s", 0)
     result = await pair("backup", "create", tmp_path / "b", "--without-secrets")
     assert result.code == 0, result.err
     assert (tmp_path / "b").read_bytes().startswith(operator.backup.EMPTY_GZIP_MEMBER)
@@ -455,7 +457,7 @@ async def test_a_slow_backup_bucket_is_reported_through_a_job(pair, monkeypatch)
 
     schedule = SimpleNamespace(entries=entries)
     monkeypatch.setattr(scheduled_backups, "require_schedule", lambda _: schedule)
-    monkeypatch.setattr(command_jobs, "INLINE_READ_S", 0)
+    set_timing(pair, monkeypatch, "inline_read_s", 0)
     result = await pair("backup", "list", key=pair.read_key)
     assert result.code == 6
     assert "the backup bucket is unavailable" in result.err

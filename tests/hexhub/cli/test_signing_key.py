@@ -116,9 +116,7 @@ async def test_a_downstream_hub_needs_the_new_key_and_keeps_its_cache(tmp_path, 
 
 
 @pytest.mark.socket_only("uses three hubs")
-async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, new, monkeypatch):
-    # The export begins while the downloads are still being stored.
-    monkeypatch.setattr("hexhub.mirror.file_cache.STORE_DELAY_S", 0.5)
+async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, new):
     pem, bundle = tmp_path / "upstream.pem", str(tmp_path / "bundle.tar")
     async with hubs.running(tmp_path / "upstream") as upstream:
         await (await upstream.user("author")).publish(package("oak"))
@@ -131,6 +129,8 @@ async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, ne
                     assert (await offline("mirror", "import", bundle)).code != 0
                     assert "current key" in (await offline("mirror", "export", bundle)).err
             async with operated(tmp_path / "online", **settings) as online:
+                # The export begins while the downloads are still being stored.
+                online.hub.timings.mirror_store_delay_s = 0.5
                 if key is OLD:
                     assert (await online.hub.nobody.get("/tarballs/oak-1.0.0.tar")).status == 200
                     await rotate(upstream, new)

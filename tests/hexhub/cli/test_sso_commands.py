@@ -85,7 +85,7 @@ async def test_status_and_doctor_list_the_gaps_in_deprovisioning(tmp_path):
         providers.providing() as acme,
         operated(tmp_path, **providers.settings(acme)) as node,
     ):
-        store, now = node.hub.hub.store, node.hub.clock()
+        store, now = node.hub.hub.store, node.hub.clock.now()
         assert (await node("sso", "status")).out == "No users need attention.\n"
         await node.hub.user("mara")
         await node.hub.user("nils")
@@ -105,7 +105,7 @@ async def test_resume_reports_a_remaining_suspension(tmp_path):
     async with operated(tmp_path) as node:
         await node.hub.user("mara")
         await node.hub.hub.store.transact(
-            suspension.add, OPERATOR, "mara", "scim", node.hub.clock()
+            suspension.add, OPERATOR, "mara", "scim", node.hub.clock.now()
         )
         await node("user", "suspend", "mara")
         assert "still suspended by scim" in (await node("user", "resume", "mara")).out

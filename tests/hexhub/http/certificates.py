@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from hexhub.hub import utc_now
+from hexhub.clock import utc_now
 
 
 def write(folder: Path, host: str, name: str = "hub", *more: str) -> tuple[Path, Path]:

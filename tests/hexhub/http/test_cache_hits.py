@@ -20,6 +20,7 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import mirroring
 from tests.hexhub.raw import wire
 from tests.support.packages import docs_archive, tarball
+from tests.support.polling import eventually
 
 PATH = "/packages/acorn"
 REQUEST = b"GET /packages/acorn HTTP/1.1\r\nHost: hub\r\nUser-Agent: x\r\n\r\n"
@@ -188,7 +189,7 @@ async def test_a_mirrored_file_is_cached_while_it_is_fresh(tmp_path, upstream_ke
         await pair.publish("pine", "1.0.0")
         mirror = pair.hub.hub.mirror
         await pair.get("/packages/pine")
-        await pair.hub.settled(lambda: not mirror.mirrored.under_way)
+        await eventually(lambda: not mirror.mirrored.under_way)
         await mirror.copies._flushing  # writing the row invalidates the cached response
         await pair.get("/packages/pine")
         hits.clear()

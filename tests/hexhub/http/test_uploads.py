@@ -17,6 +17,7 @@ from tests.hexhub.packages import docs, package
 from tests.hexhub.raw import Wire, wire
 from tests.hexhub.shared_hub import hub as hub, mara as mara
 from tests.support.packages import tarball
+from tests.support.polling import eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -348,7 +349,7 @@ async def test_a_client_that_goes_away_leaves_nothing(hub: TestHub, mara: Person
             await connection.writer.drain()
             connection.writer.transport.abort()
     assert (await mara.get("/api")).status == 200
-    await hub.settled(lambda: _spooled(hub) == [])
+    await eventually(lambda: _spooled(hub) == [])
 
 
 @pytest.mark.parametrize("pause_s", [0.0, 0.02], ids=["at once", "while it is read"])
@@ -360,7 +361,7 @@ async def test_a_chunk_that_is_none_is_400(hub: TestHub, mara: Person, pause_s: 
         await asyncio.sleep(pause_s)
         connection.send(b"5\r\nhello\r\nzz\r\n")
         assert (await connection.answer()).status == 400
-    await hub.settled(lambda: _spooled(hub) == [])
+    await eventually(lambda: _spooled(hub) == [])
 
 
 @pytest.mark.parametrize("size", [2_000, 2_000_000])

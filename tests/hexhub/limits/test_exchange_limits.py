@@ -20,9 +20,9 @@ def limits():
 
 
 @pytest.fixture
-async def hub(tmp_path, limits, monkeypatch):
+async def hub(tmp_path, limits):
     async with hubs.running(tmp_path, behind_proxy="127.0.0.1", rate_limits=limits) as running:
-        monkeypatch.setattr("hexhub.limits.rate_limits.WINDOW_S", 10**10)  # no window ends
+        running.clock.stop()  # no window ends
         yield running
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -113,17 +112,9 @@ async def test_members_keep_telling(hub: TestHub, limits: list[Limits]) -> None:
         LimitExchange(Streams(name, both), name, lambda: members, counted)  # type: ignore[arg-type, return-value]
         for name, counted in (("one", one), ("two", two))
     ]
-    running = [
-        asyncio.get_running_loop().create_task(TaskRunner().run(each.task())) for each in exchanges
-    ]
-    try:
+    async with TaskRunner().running(each.task() for each in exchanges):
         async with asyncio.timeout(120):
             await heard.wait()
-    finally:
-        for task in running:
-            task.cancel()
-            with contextlib.suppress(asyncio.CancelledError):
-                await task
 
     assert remaining(two, hub) == 3
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
 from collections.abc import AsyncIterator
 from datetime import timedelta
 from pathlib import Path
@@ -16,7 +14,6 @@ from hexhub.domain.core import mail_queue, validation
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts, removals
 from hexhub.schema import Mail
-from hexhub.task_runner import TaskRunner
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.mail.servers import Mailbox, mail_server
@@ -280,15 +277,10 @@ async def test_mails_older_than_a_month_are_forgotten(hub: TestHub, mailbox: Mai
 
 
 async def test_a_running_sender_sends_what_comes_in(hub: TestHub, mailbox: Mailbox) -> None:
-    running = asyncio.get_running_loop().create_task(TaskRunner().run(hub.hub.sender.task()))
-    try:
+    async with hub.hub.tasks.running([hub.hub.sender.task()]):
+        await hub.run_until_idle()
         await queue(hub, "mara@example.org")
-        async with asyncio.timeout(120):
-            await mailbox.taken.wait()
-    finally:
-        running.cancel()
-        with contextlib.suppress(asyncio.CancelledError):
-            await running
+        await hub.run_until_idle()
 
     assert len(mailbox.messages) == 1
 

@@ -20,7 +20,7 @@ def file(hub: TestHub, path: str) -> CachedFile:
 
 async def test_a_file_that_comes_while_uses_are_written_is_written_too(hub: TestHub) -> None:
     store = hub.hub.store
-    index = CacheIndex(store)
+    index = CacheIndex(store, hub.clock)
     transact = store.transact
 
     async def slowly(work: Any, *arguments: Any) -> Any:
@@ -42,7 +42,7 @@ async def test_a_file_that_comes_while_uses_are_written_is_written_too(hub: Test
 
 
 async def test_a_file_that_is_still_being_stored_is_listed_and_can_be_evicted(hub: TestHub) -> None:
-    index = CacheIndex(hub.hub.store)
+    index = CacheIndex(hub.hub.store, hub.clock)
     row = file(hub, "tarballs/served-1.0.0.tar")
     index.begin_store(row)
     assert list(index.all()) == [row]
@@ -53,7 +53,7 @@ async def test_a_file_that_is_still_being_stored_is_listed_and_can_be_evicted(hu
 
 
 async def test_flush_waits_for_a_file_that_is_still_being_stored(hub: TestHub) -> None:
-    index = CacheIndex(hub.hub.store)
+    index = CacheIndex(hub.hub.store, hub.clock)
     row = file(hub, "tarballs/served-1.0.0.tar")
     index.begin_store(row)
     asyncio.get_running_loop().call_soon(index.put, row)  # runs only once `flush` waits
@@ -69,9 +69,9 @@ def versions_of_one_file(hub: TestHub) -> tuple[CachedFile, CachedFile]:
     return older, msgspec.structs.replace(older, checksum=b"1" * 32, fetched_at=later)
 
 
-async def test_delayed_write_does_not_replace_a_newer_row(hub: TestHub, monkeypatch) -> None:
-    monkeypatch.setattr("hexhub.mirror.cache_index.FLUSH_AFTER_S", 3600)
-    slow, fast = CacheIndex(hub.hub.store), CacheIndex(hub.hub.store)
+async def test_delayed_write_does_not_replace_a_newer_row(hub: TestHub) -> None:
+    hub.clock.stop()
+    slow, fast = CacheIndex(hub.hub.store, hub.clock), CacheIndex(hub.hub.store, hub.clock)
     older, newer = versions_of_one_file(hub)
     slow.put(older)
     fast.put(newer)
@@ -84,7 +84,7 @@ async def test_delayed_write_does_not_replace_a_newer_row(hub: TestHub, monkeypa
 
 
 async def test_slowly_stored_file_does_not_replace_a_newer_row(hub: TestHub) -> None:
-    index = CacheIndex(hub.hub.store)
+    index = CacheIndex(hub.hub.store, hub.clock)
     older, newer = versions_of_one_file(hub)
     index.put(newer)
     index.put(older)
@@ -93,7 +93,7 @@ async def test_slowly_stored_file_does_not_replace_a_newer_row(hub: TestHub) -> 
 
 
 async def test_row_from_a_clock_that_was_ahead_is_replaced(hub: TestHub) -> None:
-    index = CacheIndex(hub.hub.store)
+    index = CacheIndex(hub.hub.store, hub.clock)
     current, future = versions_of_one_file(hub)
     index.put(future)
     await index.flush()

@@ -15,8 +15,10 @@ import pytest
 
 from cluster import Member
 from hexhub.errors import HubError, NotFound, Unreachable
-from hexhub.mirror.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.fetch_coordinator import ACTIVE_S, FetchCoordinator, ValidatedFile
 from hexhub.schema import CachedFile
+from hexhub.timings import Timings
+from tests.support.clock import ManualClock
 
 NAMES = ("a", "b", "c")
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -85,12 +87,15 @@ class Cluster:
 
     def __init__(self) -> None:
         self.wires = Wires()
+        self.clock = ManualClock(Timings(reused_stream_s=3600))
         self.asked: list[tuple[str, str]] = []
         """Which member asked the upstream for which path."""
         self.error: HubError | None = None
         self.unreachable: set[str] = set()
         self.members = {
-            name: FetchCoordinator(self.wires.of(name), name, self._seen, self._get(name))
+            name: FetchCoordinator(
+                self.wires.of(name), name, self._seen, self._get(name), self.clock
+            )
             for name in NAMES
         }
 
@@ -116,8 +121,7 @@ class Cluster:
 
 
 @pytest.fixture
-async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
-    monkeypatch.setattr("hexhub.mirror.fetch_coordinator.REUSED_WAIT_S", 3600)
+async def cluster() -> AsyncIterator[Cluster]:
     made = Cluster()
     yield made
     for member in made.members.values():
@@ -183,7 +187,9 @@ async def test_exactly_one_capable_voter_refreshes_packages(
     members = [replace(member, schema=4) for member in cluster._seen()]
     members = [replace(each, **reason) if each.name == excluded else each for each in members]
     refreshers = [
-        FetchCoordinator(Wires().of(name), name, lambda: members, cluster._get(name)).is_refresher()
+        FetchCoordinator(
+            Wires().of(name), name, lambda: members, cluster._get(name), cluster.clock
+        ).is_refresher()
         for name in NAMES
         if name != excluded
     ]
@@ -216,18 +222,16 @@ async def test_dead_idle_streams_are_replaced_after_the_first_one_hangs(
     assert cluster.wires.opened["b"] == 3
     cluster.wires.generation += 1
     with monkeypatch.context() as patch:
-        patch.setattr("hexhub.mirror.fetch_coordinator.REUSED_WAIT_S", 0.01)
-        patch.setattr("hexhub.mirror.fetch_coordinator.ACTIVE_S", 0)
+        patch.setattr(cluster.clock.timings, "reused_stream_s", 0.01)
+        cluster.clock.advance(ACTIVE_S)
         assert await member.fetch(paths[0], None) is not None
     assert all(await asyncio.gather(*(member.fetch(path, None) for path in paths)))
     assert cluster.wires.opened["b"] == 6
 
 
-async def test_request_to_a_member_that_just_replied_is_not_repeated(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("hexhub.mirror.fetch_coordinator.REUSED_WAIT_S", 0)
-    monkeypatch.setattr("hexhub.mirror.fetch_coordinator.ACTIVE_S", 3600)
+async def test_request_to_a_member_that_just_replied_is_not_repeated(cluster: Cluster) -> None:
+    cluster.clock.timings.reused_stream_s = 0
+    cluster.clock.stop()
     member = cluster.members["a"]
     paths = [path for path in PATHS if member.peer_for(path) == "b"]
     assert all([await member.fetch(path, None) for path in paths])

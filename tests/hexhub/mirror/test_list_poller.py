@@ -14,6 +14,7 @@ from hexhub.mirror.mirror import Mirror
 from tests.hexhub import hubs
 from tests.hexhub.mirror.test_confusion import _reserve as reserve
 from tests.hexhub.mirrors import mirror_settings, mirroring
+from tests.support.polling import eventually
 
 PINE = "/packages/pine"
 PATHS = [PINE, "/repo/packages/pine"]
@@ -26,12 +27,12 @@ def mirror_of(pair) -> Mirror:
 async def poll(pair, *, refresh=False, **later):
     mirror = mirror_of(pair)
     # A served file may still be in its fetch, which a refresh would join despite the later time.
-    await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+    await eventually(lambda: mirror.mirrored.under_way == 0)
     pair.hub.clock.ahead += timedelta(**later)
     await mirror.poller.poll()
     if refresh:
         await mirror.refresher.run()
-    await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+    await eventually(lambda: mirror.mirrored.under_way == 0)
     await mirror.copies.flush()
 
 
@@ -160,7 +161,7 @@ async def test_list_from_a_lagging_member_does_not_replace_a_newer_one(polled):
     new = mirror.copies.get("versions")
 
     async def fetch(path, newer_than):
-        return ValidatedFile(old, polled.hub.clock()) if path == "versions" else None
+        return ValidatedFile(old, polled.hub.clock.now()) if path == "versions" else None
 
     mirror.mirrored.coordinator = SimpleNamespace(peer_for=lambda path: "other", fetch=fetch)
     await poll(polled, seconds=30)
@@ -219,7 +220,7 @@ async def test_response_cache_hits_count_as_use(polled):
         await poll(polled, days=5)
     mirror = mirror_of(polled)
     assert mirror.poller.is_current
-    assert polled.hub.clock() - mirror.copies.recorded_use(tarball[1:]) < timedelta(days=6)
+    assert polled.hub.clock.now() - mirror.copies.recorded_use(tarball[1:]) < timedelta(days=6)
 
 
 @pytest.mark.parametrize("setting", [{"polling": False}, {"offline": True}])

@@ -13,6 +13,7 @@ from hexhub.formats import registry as wire, signing_key
 from hexhub.storage import Spooled
 from tests.hexhub.mirrors import Pair
 from tests.support.packages import tarball
+from tests.support.polling import eventually
 
 TARBALL = "/tarballs/pine-1.0.0.tar"
 
@@ -73,7 +74,7 @@ async def test_a_copy_is_fresh_for_a_minute_then_revalidated_behind_the_answer(p
     assert stale.headers["X-Cache"] == "STALE"
     mirror = pair.hub.hub.mirror
     assert mirror is not None
-    await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+    await eventually(lambda: mirror.mirrored.under_way == 0)
     fresh = await pair.get("/packages/pine")
     assert fresh.headers["X-Cache"] == "HIT"
     assert fresh.body == (await pair.upstream.nobody.get("/packages/pine")).body != stale.body
@@ -107,7 +108,7 @@ async def test_a_thousand_clients_that_miss_the_same_tarball_cause_one_request(p
     await pair.get("/packages/pine")
     pair.between.hold()
     waiting = [asyncio.create_task(pair.get(TARBALL)) for _ in range(1000)]
-    await pair.hub.settled(lambda: pair.between.requests[TARBALL] == 1)
+    await eventually(lambda: pair.between.requests[TARBALL] == 1)
     pair.between.gate.set()
     answers = await asyncio.gather(*waiting)
     assert {each.status for each in answers} == {200}
@@ -132,11 +133,11 @@ async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
     assert (await pair.get("/packages/pine")).status == 200
     assert (await pair.get(TARBALL)).body == body
     waiting = asyncio.create_task(pair.get("/packages/oak"))
-    await pair.hub.settled(lambda: mirrored.landing == 3)
+    await eventually(lambda: mirrored.landing == 3)
     assert not waiting.done()
     gate.set()
     assert (await waiting).status == 200
-    await pair.hub.settled(lambda: mirrored.landing == 0)
+    await eventually(lambda: mirrored.landing == 0)
 
 
 async def test_a_client_that_goes_away_does_not_end_the_fetch_for_others(pair: Pair) -> None:
@@ -144,7 +145,7 @@ async def test_a_client_that_goes_away_does_not_end_the_fetch_for_others(pair: P
     await pair.get("/packages/pine")
     pair.between.hold()
     gone = asyncio.create_task(pair.get(TARBALL))
-    await pair.hub.settled(lambda: pair.between.requests[TARBALL] == 1)
+    await eventually(lambda: pair.between.requests[TARBALL] == 1)
     other = asyncio.create_task(pair.get(TARBALL))
     gone.cancel()
     await asyncio.gather(gone, return_exceptions=True)
@@ -264,15 +265,15 @@ async def test_a_replaced_release_is_fetched_anew(pair: Pair) -> None:
 
 
 async def test_a_release_that_is_replaced_while_it_is_written_does_not_come_back(
-    pair: Pair, monkeypatch: pytest.MonkeyPatch
+    pair: Pair,
 ) -> None:
     await pair.publish("pine", "1.0.0")
-    monkeypatch.setattr("hexhub.mirror.file_cache.STORE_DELAY_S", 0.5)
+    pair.hub.timings.mirror_store_delay_s = 0.5
     await pair.get(TARBALL)
     body = await pair.publish("pine", "1.0.0", {"other": b"content"})
     pair.hub.clock.ahead = timedelta(minutes=5)
     await pair.get("/packages/pine")
-    await pair.hub.settled(lambda: pair.hub.hub.mirror.mirrored.landing == 0)
+    await eventually(lambda: pair.hub.hub.mirror.mirrored.landing == 0)
     assert (await pair.get(TARBALL)).body == body
 
 

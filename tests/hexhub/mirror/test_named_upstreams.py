@@ -14,6 +14,7 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, with_vendor
+from tests.support.polling import eventually
 
 BASES = ("/upstreams/oban", "/repos/oban", "/repo/repos/oban")
 CHECKSUM = hashlib.sha256(PRO).hexdigest()
@@ -243,10 +244,10 @@ async def test_key_survives_a_root_secret_rotation_before_the_restart(world):
 async def test_background_tasks_follow_the_upstreams(world):
     hub = world.hub.hub
     async with hub.tasks.running([hub.upstreams.task(hub.tasks)]):
-        await world.hub.settled(lambda: world.mirror.copies.get("names") is not None)
+        await eventually(lambda: world.mirror.copies.get("names") is not None)
         assert "mirror_poll/oban" in hub.tasks.statuses
         await hub.store.transact(upstreams.remove, OPERATOR, "oban", hub.now())
-        await world.hub.settled(lambda: not any("/" in name for name in hub.tasks.statuses))
+        await eventually(lambda: not any("/" in name for name in hub.tasks.statuses))
 
 
 async def test_pause_applies_to_vendors(world):

@@ -52,7 +52,7 @@ async def test_removal_schedules_a_check_of_the_projects_that_lock_the_release(p
         await pair.publish("pine", version)
         path = f"/api/orgs/acme/projects/{project}/lock"
         assert (await pair.mara.put(path, data=mix_lock({"pine": version}))).status in (200, 201)
-    checks = ProjectChecks(hub.node, None, hub.now)
+    checks = ProjectChecks(hub.node, None, hub.clock)
     checks.changed(Change(0, ((UpstreamRemoval, ("hexpm", "pine", "1.1.0")),)))
     assert checks.affected_branches() == [("acme", "blog", "main")]
 

@@ -212,7 +212,7 @@ async def test_import_of_another_entry_does_not_end_the_period(replayed):
     [{"retained": RetainedFlags(entry=bytes(20_000), until=NOW)}, {"flags": bytes(20_000)}],
 )
 async def test_rows_with_flags_are_written_in_bounded_transactions(hub, flags):
-    index = cache_index.CacheIndex(hub.hub.store)
+    index = cache_index.CacheIndex(hub.hub.store, hub.clock)
     row = CachedFile(path="", checksum=bytes(32), size=1, upstream="", fetched_at=NOW)
     for number in range(100):
         index.put(msgspec.structs.replace(row, path=f"packages/p{number}", **flags))

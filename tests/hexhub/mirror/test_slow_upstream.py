@@ -15,6 +15,7 @@ from hexhub.repositories import signing
 from tests.hexhub import hubs
 from tests.hexhub.mirror.test_upstream_removals import Staff
 from tests.hexhub.mirrors import mirror_settings, mirroring
+from tests.support.polling import eventually
 
 NAMES = [f"p{number}" for number in range(6)]
 
@@ -23,7 +24,7 @@ async def cache_all(pair):
     for name in NAMES:
         await pair.publish(name, "1.0.0")
         await pair.get(f"/packages/{name}")
-    await pair.hub.settled(lambda: pair.hub.hub.mirror.mirrored.under_way == 0)
+    await eventually(lambda: pair.hub.hub.mirror.mirrored.under_way == 0)
     pair.hub.clock.ahead = timedelta(hours=1)
 
 
@@ -34,18 +35,18 @@ async def test_cached_files_are_served_without_waiting_while_the_upstream_is_slo
     mirror = pair.hub.hub.mirror
     pair.between.hold()
     await asyncio.gather(*(pair.get(f"/packages/{name}") for name in NAMES[:3]))
-    await pair.hub.settled(lambda: mirror.upstream.is_slow("repo"))
+    await eventually(lambda: mirror.upstream.is_slow("repo"))
     with monkeypatch.context() as patch:
         patch.setattr("hexhub.mirror.file_cache._wait_for", None)
         response = await pair.get("/packages/p3")
     assert (response.status, response.headers["X-Cache"]) == (200, "STALE")
-    await pair.hub.settled(lambda: pair.between.requests["/packages/p3"] == 2)
+    await eventually(lambda: pair.between.requests["/packages/p3"] == 2)
 
-    monkeypatch.setattr("hexhub.mirror.upstream.SLOW_MIN_S", 60)
+    pair.hub.timings.slow_upstream_min_s = 60
     pair.between.gate.set()
-    await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+    await eventually(lambda: mirror.mirrored.under_way == 0)
     await pair.get("/packages/p4")
-    await pair.hub.settled(lambda: not mirror.upstream.is_slow("repo"))
+    await eventually(lambda: not mirror.upstream.is_slow("repo"))
 
 
 async def test_miss_is_requested_while_revalidations_are_queued(tmp_path, upstream_keys):
@@ -56,7 +57,7 @@ async def test_miss_is_requested_while_revalidations_are_queued(tmp_path, upstre
         pair.between.hold()
         await asyncio.gather(*(pair.get(f"/packages/{name}") for name in NAMES))
         miss = asyncio.create_task(pair.get("/packages/pine"))
-        await pair.hub.settled(lambda: pair.between.total == before + 4)
+        await eventually(lambda: pair.between.total == before + 4)
         assert pair.between.requests["/packages/pine"] == 1
         pair.between.gate.set()
         assert (await miss).status == 200
@@ -94,7 +95,7 @@ async def test_concurrent_requests_after_a_restart_share_their_work(
     settings = mirror_settings(pair.between, upstream_keys)
     async with hubs.running(tmp_path / "restarted", **settings) as hub:
         await hub.nobody.get(path)
-        await hub.settled(lambda: hub.hub.mirror.mirrored.under_way == 0)
+        await eventually(lambda: hub.hub.mirror.mirrored.under_way == 0)
     async with hubs.running(tmp_path / "restarted", **settings) as hub:
         calls, release, open_object = Counter(), asyncio.Event(), hub.hub.storage.open
 
@@ -116,7 +117,7 @@ async def test_concurrent_requests_after_a_restart_share_their_work(
         count(signing, "sign")
         count(verification, "verify_signature")
         requests = asyncio.gather(*(hub.nobody.get(path) for _ in range(20)))
-        await hub.settled(lambda: hub.hub.mirror.mirrored.answers.total() == 20)
+        await eventually(lambda: hub.hub.mirror.mirrored.answers.total() == 20)
         release.set()
         assert {response.status for response in await requests} == {200}
         assert (calls["open"], calls["sign"]) == (1, 1)
@@ -134,20 +135,20 @@ async def test_removal_takes_effect_although_every_response_outlasts_the_client_
         pair.hub.clock.ahead = timedelta(days=3)
         for path in ("/names", "/versions", "/packages/pine"):
             assert (await pair.get(path)).status == 200
-        await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+        await eventually(lambda: mirror.mirrored.under_way == 0)
         await Staff(pair).remove("pine", version)
         pair.hub.clock.ahead += timedelta(hours=1)
         mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=0.001))
         pair.between.latency_s = 0.05
         await pair.get("/packages/pine")
-        await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+        await eventually(lambda: mirror.mirrored.under_way == 0)
         assert (await mirror.releases.cached("pine", "1.0.1")).state is State.REMOVED
 
 
 async def test_slow_lists_alone_do_not_mark_the_upstream_as_slow(pair, monkeypatch):
     upstream = pair.hub.hub.mirror.upstream
     with monkeypatch.context() as patch, ExitStack() as requests:
-        patch.setattr("hexhub.mirror.upstream.SLOW_MIN_S", 0)
+        patch.setattr(pair.hub.timings, "slow_upstream_min_s", 0)
         upstream.adjust(replace(upstream.settings, wait_s=0))
         for _ in range(3):
             requests.enter_context(upstream.measure("repo", "names"))
@@ -156,5 +157,5 @@ async def test_slow_lists_alone_do_not_mark_the_upstream_as_slow(pair, monkeypat
     upstream.adjust(replace(upstream.settings, wait_s=60))
     for _ in range(2):
         await upstream.probe()
-    await pair.hub.settled(lambda: not upstream.is_slow("repo"))
+    await eventually(lambda: not upstream.is_slow("repo"))
     assert pair.between.requests["/public_key"] == 1

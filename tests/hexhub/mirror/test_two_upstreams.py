@@ -23,7 +23,14 @@ from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.cli.test_air_gap import succeed
 from tests.hexhub.mirrors import mirror_settings
 from tests.hexhub.packages import package
-from tests.hexhub.storage.maintenance import backdate, fast_scans as fast_scans, path_of, run_task
+from tests.hexhub.storage.maintenance import (
+    backdate,
+    path_of,
+    run_task,
+    storage_checks_only as storage_checks_only,
+)
+from tests.support.clock import ManualClock
+from tests.support.polling import eventually
 
 TARBALL = "tarballs/pine-1.0.0.tar"
 PATHS = ["names", "packages/pine", TARBALL, "versions"]
@@ -39,7 +46,7 @@ class Mirrors:
 
     async def flush(self):
         for mirror in (self.public, self.vendor):
-            await self.node.hub.settled(lambda: not mirror.mirrored.under_way)  # noqa: B023
+            await eventually(lambda: not mirror.mirrored.under_way)  # noqa: B023
             assert await mirror.copies.flush()
 
 
@@ -168,5 +175,7 @@ async def test_tasks_and_peer_services_have_distinct_names(both):
     services = []
     streams = SimpleNamespace(serve=lambda name, handler: services.append(name))
     for mirror in (both.public, both.vendor):
-        FetchCoordinator(streams, "a", list, mirror.fetch_for_peer, mirror.upstream.name)
+        FetchCoordinator(
+            streams, "a", list, mirror.fetch_for_peer, ManualClock(), mirror.upstream.name
+        )
     assert services == ["mirror", "mirror/acme"]

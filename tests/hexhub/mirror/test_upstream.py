@@ -16,8 +16,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from hexhub.clock import Clock, utc_now
 from hexhub.errors import BadUpstreamResponse, NotFound, Unreachable
-from hexhub.hub import utc_now
 from hexhub.mirror.upstream import Fetched, Upstream, UpstreamSettings
 from hexhub.storage.spool import Spool
 
@@ -45,7 +45,7 @@ async def asking(url: str, folder: Path, **settings: object) -> AsyncIterator[Up
         retry_delay_s=0.001,
         **settings,  # type: ignore[arg-type]
     )
-    upstream = Upstream(made, Spool(folder / "spool"), utc_now)
+    upstream = Upstream(made, Spool(folder / "spool"), Clock())
     try:
         yield upstream
     finally:

@@ -20,6 +20,7 @@ from hexhub.sites.shared import rule_verdicts
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
 from tests.support.packages import tarball
+from tests.support.polling import eventually
 
 FACES = ("", "/repo")
 MONTH = timedelta(days=30)
@@ -236,7 +237,7 @@ async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back
     copies = hub.hub.mirror.copies
     await staff.remove("larch")
     await staff.later("/packages/larch")
-    await hub.settled(lambda: copies.removed == {"tarballs/larch-1.0.0.tar"})
+    await eventually(lambda: copies.removed == {"tarballs/larch-1.0.0.tar"})
     await hub.user("root", password="a good password", admin=True)
     root = Browser(hub)
     await root.sign_in("root", "a good password")
@@ -286,7 +287,7 @@ async def test_changes_apply_to_tarballs_without_the_previous_entry(
 ) -> None:
     pair, mirror = staff.pair, staff.pair.hub.hub.mirror
     assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
-    await pair.hub.settled(lambda: not mirror.mirrored.under_way)
+    await eventually(lambda: not mirror.mirrored.under_way)
     body = tarball("pine", "1.0.0", {"README.md": b"republished"})
     assert (await pair.author.post("/api/publish?replace=true", data=body)).status == 200
     await staff.remove("pine", "1.1.0")

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
@@ -21,19 +20,21 @@ NEW = "rules: [deny elm]\n"
 
 
 @pytest.fixture
-async def file(
-    hub: TestHub, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> AsyncIterator[Path]:
+async def file(hub: TestHub, tmp_path: Path) -> AsyncIterator[Path]:
     """A file that the hub looks at."""
-    monkeypatch.setattr(hub_config_watcher, "POLL_INTERVAL_S", 0.02)
     path = tmp_path / "hub.yaml"
     path.write_text(OLD)
     settings = {"HEXHUB_APPLY": str(path), "HEXHUB_APPLY_PRUNE": "true"}
     apply(load(settings, checkout=tmp_path), hub.hub)
-    task = asyncio.create_task(TaskRunner().run(hub_config_watcher.task(hub.hub)))
-    yield path
-    task.cancel()
-    await asyncio.gather(task, return_exceptions=True)
+    async with hub.hub.tasks.running([hub_config_watcher.task(hub.hub)]):
+        await poll(hub)
+        yield path
+
+
+async def poll(hub: TestHub) -> None:
+    """A changed file is applied when two polls read the same content."""
+    for _ in range(2):
+        await hub.advance(hub_config_watcher.POLL_INTERVAL_S)
 
 
 def write(file: Path, text: str | None) -> None:
@@ -48,27 +49,18 @@ def rules(hub: TestHub) -> object:
         return config_items.to_builtins(hub_config.export_config(view)).get("rules")
 
 
-async def until(check: Callable[[], bool]) -> None:
-    async with asyncio.timeout(120):
-        while not check():  # noqa: ASYNC110 - nothing tells of it
-            await asyncio.sleep(0.01)
-
-
 async def test_each_change_is_applied_once(hub: TestHub, file: Path) -> None:
     of = hub.hub.config_file
-    await until(lambda: of.level == "ok")
-    assert rules(hub) == ["deny oak"]
-
-    write(file, NEW)
-    await until(lambda: rules(hub) == ["deny elm"])
-    await until(lambda: of.level == "ok")
-    write(file, OLD)
-    await until(lambda: rules(hub) == ["deny oak"])
+    assert (rules(hub), of.level) == (["deny oak"], "ok")
+    for text, rule in ((NEW, "deny elm"), (OLD, "deny oak")):
+        write(file, text)
+        await poll(hub)
+        assert (rules(hub), of.level) == ([rule], "ok")
 
 
 async def test_what_is_wrong_is_said_and_changes_nothing(hub: TestHub, file: Path) -> None:
     of = hub.hub.config_file
-    await until(lambda: of.level == "ok")
+    assert of.level == "ok"
     for text, said in (
         ("", "is empty"),
         ("rulez: []", "unknown key rulez"),
@@ -76,8 +68,8 @@ async def test_what_is_wrong_is_said_and_changes_nothing(hub: TestHub, file: Pat
         (None, "No such file"),
     ):
         write(file, text)
-        of.look.set()
-        await until(lambda said=said: said in of.state)
+        await poll(hub)
+        assert said in of.state
         assert (rules(hub), of.level) == (["deny oak"], "bad")
 
 

@@ -14,15 +14,14 @@ from cluster import Node, NodeSettings
 from hexhub.node import serving
 from hexhub.node.not_ready import NotReadyHandler
 from hexhub.schema import schema
+from tests.support.polling import eventually
 
 
 async def _ask(
     folder: Path, method: str, path: str, about: NodeSettings | None = None, insider: bool = False
 ) -> tuple[int, Any, Any]:
     node = await Node.open(about or NodeSettings(name="n", directory=folder), schema)
-    async with asyncio.timeout(120):
-        while about is not None and not node.status().waits_for:  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+    await eventually(lambda: about is None or node.status().waits_for)
     runner = ServerRunner(Server(NotReadyHandler(node, insider=insider)))
     await runner.setup()
     try:

@@ -10,7 +10,7 @@ from joserfc import jws, jwt
 from joserfc.jwk import ECKey, OctKey, OKPKey, RSAKey
 from joserfc.util import urlsafe_b64encode
 
-from hexhub.hub import utc_now
+from hexhub.clock import utc_now
 from hexhub.oidc.openid import BadToken, Issuer, IssuerUnavailable, unverified_issuer
 from hexhub.outbound import Client
 from tests.support.issuer import issuing

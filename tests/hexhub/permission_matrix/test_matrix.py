@@ -23,6 +23,7 @@ from tests.hexhub.permission_matrix import admin_routes, routes
 from tests.hexhub.permission_matrix.callers import Answer, Caller, Site, World
 from tests.hexhub.permission_matrix.routes import Ask
 from tests.support import members
+from tests.support.polling import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -154,7 +155,7 @@ async def _cluster(folder: Path, count: int, workers: int) -> AsyncIterator[Worl
         first = started.nodes[0]
         data_dir = Path(first.environment["DATA_DIR"])
         started.wait_until_healthy()
-        members.until((data_dir / control_socket.NAME).exists, "the operator's socket")
+        until((data_dir / control_socket.NAME).exists, "the operator's socket")
         async with ClientSession(cookie_jar=DummyCookieJar()) as session:
             urls = [node.url for node in started]
             world = World(Site(session, urls, data_dir))

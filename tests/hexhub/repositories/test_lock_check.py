@@ -6,7 +6,6 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
-from hexhub.repositories import lock_check
 from tests.hexhub.domain.catalog.test_advisories import put
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.mirrors import Pair
@@ -94,9 +93,9 @@ async def test_an_expired_entry_is_refreshed_before_the_check(pair):
     assert (await gate(pair, {"acorn": "1.0.0"})).status == 422
 
 
-async def test_packages_left_at_the_deadline_are_unchecked(pair, monkeypatch):
+async def test_packages_left_at_the_deadline_are_unchecked(pair):
     await pair.publish("pine", "1.0.0")
-    monkeypatch.setattr(lock_check, "UPSTREAM_DEADLINE_S", 0)
+    pair.hub.timings.lock_check_s = 0
     assert (await gate(pair, {"pine": "1.0.0"})).status == 503
 
 
@@ -115,13 +114,13 @@ async def test_projects_show_upstream_licenses_and_incomplete_checks(pair):
 
 
 @pytest.mark.parametrize("cause", ["404", "deadline"])
-async def test_cached_advisories_fail_an_incomplete_check(pair, monkeypatch, cause):
+async def test_cached_advisories_fail_an_incomplete_check(pair, cause):
     await pair.publish("acorn", "1.0.0")
     await put(pair.upstream, advisory())
     assert (await gate(pair, {"acorn": "1.0.0"})).status == 422
     pair.hub.clock.ahead += 5 * pair.hub.minute
     if cause == "deadline":
-        monkeypatch.setattr(lock_check, "UPSTREAM_DEADLINE_S", 0)
+        pair.hub.timings.lock_check_s = 0
     else:
         pair.between.fault = cause
     answer = await gate(pair, {"acorn": "1.0.0"}, "fail=high&allow_incomplete=true")

@@ -6,12 +6,14 @@ from unittest.mock import patch
 
 import pytest
 
+from hexhub import task_runner
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import Unavailable
 from hexhub.search import docs as docs_search
 from tests.hexhub.mirrors import Pair
 from tests.support.packages import docs_archive
+from tests.support.polling import eventually
 
 
 async def document(pair: Pair, name: str, version: str, text: str) -> None:
@@ -28,7 +30,7 @@ async def found(pair: Pair, text: str) -> list[tuple[str, str]]:
     """What the search finds once everything that is kept is known."""
     mirror, search = pair.hub.hub.mirror, pair.hub.hub.search.docs
     assert mirror is not None
-    await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+    await eventually(lambda: mirror.mirrored.under_way == 0)
     await mirror.copies.flush()
     await search.wait_until_indexed()
     return [(hit.package, hit.version) for hit in await search.find(text, ["hexpm"])]
@@ -84,5 +86,5 @@ async def test_docs_are_indexed_after_a_storage_outage(pair):
     with patch.object(search._unpacked, "get", side_effect=Unavailable("storage is down")):
         assert (await pair.get("/docs/cache-1.0.0.tar.gz")).status == 200
         assert await found(pair, "kindling") == []
-    await pair.hub.settled(lambda: not search._failed)
+    await pair.hub.advance(task_runner.RETRY_S + 1)
     assert await found(pair, "kindling") == [("cache", "1.0.0")]

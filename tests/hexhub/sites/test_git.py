@@ -156,7 +156,9 @@ async def test_a_withdrawn_commit_is_not_served_from_the_cache(hub, mara, change
         await publish(mara, package("core", "1.1.0", "other"))
     else:
         await operate(hub, removals.remove_release, "acme", "core", "1.1.0", "leaked")
-        await Eraser(hub.hub.store, hub.hub.storage, hub.hub.files.unpacked).erase_removed()
+        await Eraser(
+            hub.hub.store, hub.hub.storage, hub.hub.files.unpacked, clock=hub.clock
+        ).erase_removed()
         assert len(list((hub.folder / "data/unpacked/git").iterdir())) == 1
     refs = (await mara.get(REFS)).body.decode()
     assert (commit(OLD) in refs, commit(NEW) in refs) == (True, False)

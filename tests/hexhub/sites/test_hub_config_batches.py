@@ -145,7 +145,7 @@ async def start_only(hub, monkeypatch, value):
 async def test_another_node_finishes_an_apply(hub, monkeypatch):
     await start_only(hub, monkeypatch, NEW)
     assert there(hub) != SHOWN
-    other = Operations(hub.hub.store, "other", hub.hub.now)
+    other = Operations(hub.hub.store, "other", hub.hub.clock)
     await other.resume()
     await other.resume()
     assert (there(hub), left(hub)) == (SHOWN, 0)

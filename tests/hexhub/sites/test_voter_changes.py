@@ -15,12 +15,13 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.node import app
 from hexhub.schema import AuditRecord, CachedFile
-from hexhub.sites.shared import cluster_changes, cluster_objects, cluster_safety
-from hexhub.storage import backfill, peers, reachability
+from hexhub.sites.shared import cluster_changes, cluster_safety
+from hexhub.storage import peers, reachability
 from tests.hexhub import hubs
 from tests.hexhub.cli.commands import run
 from tests.hexhub.packages import package
 from tests.ports import free_ports
+from tests.support.polling import eventually
 
 LEAVE = "/api/admin/cluster/leave"
 ON_HUB1 = {"Hexhub-Node": "hub1"}
@@ -49,8 +50,8 @@ class Cluster:
             **settings,
         )
         hub = await self.stacks[name].enter_async_context(running)
-        await hub.settled(lambda: hub.hub.node.members()[0].role != "joining")
-        await hub.settled(lambda: all(each.reachable for each in hub.hub.node.members()))
+        await eventually(lambda: hub.hub.node.members()[0].role != "joining")
+        await eventually(lambda: all(each.reachable for each in hub.hub.node.members()))
         return hub
 
     async def stop(self, name):
@@ -74,9 +75,7 @@ def _linked(monkeypatch):
 
 
 @pytest.fixture
-async def cluster(tmp_path, monkeypatch):
-    monkeypatch.setattr(backfill, "RETRY_S", 0.1)
-    monkeypatch.setattr(backfill, "RETRY_MAX_S", 0.1)
+async def cluster(tmp_path):
     found = Cluster(tmp_path)
     try:
         found.first = await found.add("hub1")
@@ -157,9 +156,9 @@ async def test_objects_from_just_before_the_commit_are_copied(cluster, monkeypat
     assert await lacks(second, cluster.old, *late) == await lacks(third, cluster.old, *late) == []
 
 
-async def test_a_stalled_copy_is_refused_and_skipping_it_names_the_loss(cluster, monkeypatch):
+async def test_a_stalled_copy_is_refused_and_skipping_it_names_the_loss(cluster):
     second = await cluster.add("hub2")
-    monkeypatch.setattr(cluster_objects, "STALL_S", 0)
+    cluster.first.timings.copy_stall_s = second.timings.copy_stall_s = 0
     refused = await cluster.admin.post("/api/cluster/leave")
     assert refused.status == 503
     assert "could not be copied to hub2" in refused.value["message"]
@@ -179,9 +178,9 @@ async def test_a_member_that_fails_during_the_copy_is_removed_only_by_a_new_comm
     started = await change(second, "remove", "hub1", wait_s=0)
     assert started.pending_objects == 1
     await cluster.stop("hub1")
-    await second.settled(lambda: not second.hub.node.members()[1].reachable)
+    await eventually(lambda: not second.hub.node.members()[1].reachable)
     with monkeypatch.context() as patch:
-        patch.setattr(cluster_objects, "NO_RESPONSE_S", 0)
+        patch.setattr(second.timings, "copy_no_response_s", 0)
         with pytest.raises(Unavailable, match="cannot list the objects on hub1"):
             await change(second, "remove", "hub1", sources=frozenset(started.sources))
     assert (await cluster_safety.check(third.hub, 0))["waits_for"] == "no response from hub1"
@@ -199,7 +198,7 @@ async def test_a_replica_sends_its_last_copies_before_it_is_removed(cluster):
     await replica.hub.storage.open(cluster.old)
     await cluster.first.hub.storage.erase(cluster.old)
     removal = asyncio.create_task(change(cluster.first, "remove", "hub2"))
-    await replica.settled(lambda: cluster.old in cluster.first.hub.storage.wanted)
+    await eventually(lambda: cluster.old in cluster.first.hub.storage.wanted)
     await replica.hub.storage.supply_voters()
     assert (await removal).lost == []
     assert await lacks(cluster.first, cluster.old) == []
@@ -215,7 +214,7 @@ async def test_an_abandoned_request_changes_nothing(cluster, monkeypatch):
 
     monkeypatch.setattr(cluster_changes, "apply", observed)
     request = asyncio.create_task(cluster.admin.post("/api/cluster/leave"))
-    await second.settled(lambda: bool(tasks))
+    await eventually(lambda: bool(tasks))
     request.cancel()
     with pytest.raises(Unavailable, match="interrupted"):
         await tasks[0]

@@ -18,7 +18,7 @@ from aiohttp import ClientSession, ClientTimeout
 from aiohttp.web import BaseRequest, Response, Server, ServerRunner, StreamResponse, TCPSite
 from moto.moto_server.threaded_moto_server import ThreadedMotoServer
 
-from hexhub.storage.s3 import Bucket, S3Storage
+from hexhub.storage.s3 import PROBE_INTERVAL_S, Bucket, S3Storage
 
 CODES = {
     404: "NoSuchUpload",
@@ -177,3 +177,9 @@ async def _passed(
             await response.write(data)
         await response.write_eof()
         return response
+
+
+async def probe(storage: S3Storage) -> bool:
+    """Whether the bucket is writable, according to a new probe."""
+    storage.clock.advance(PROBE_INTERVAL_S + 0.1)
+    return await storage.writable()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import inspect
 import itertools
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -18,23 +17,13 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from hexhub.tasks.removed_objects import Eraser
-from tests.hexhub.hubs import SIGNING_KEY, Clock, Person, TestHub, quiet_log
+from tests.hexhub.hubs import SIGNING_KEY, Person, TestHub, quiet_log
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.test_s3 import settings
 from tests.ports import free_ports
-
-PATIENCE_S = 90
-
-
-async def until(condition):
-    """Wait until a function or coroutine function returns a true value."""
-    async with asyncio.timeout(PATIENCE_S):
-        while True:
-            result = condition()
-            if await result if inspect.isawaitable(result) else result:
-                return
-            await asyncio.sleep(0.05)
+from tests.support.clock import ManualClock
+from tests.support.polling import eventually
 
 
 async def bucket_settings(server, kind="s3"):
@@ -65,13 +54,18 @@ class Member:
         """Without `copies`, the node does not run the tasks of a migration."""
         self.settings |= changed
         environ = {name.upper(): value for name, value in self.settings.items()}
-        loaded, clock, stack = config.load(environ, checkout=self.folder), Clock(), self._stack
+        loaded, clock, stack = (
+            config.load(environ, checkout=self.folder),
+            ManualClock(),
+            self._stack,
+        )
+        clock.timings.last_flush_s = 0.1  # the last member to stop has no quorum
         hub = self.hub = await stack.enter_async_context(
-            app.open_hub(loaded, now=clock, linked=True)
+            app.open_hub(loaded, clock=clock, linked=True)
         )
         self.migration = hub.files.migration
         self.sharing = self.migration.sharing
-        tasks = [self.sharing.task(), Eraser(hub.store, hub.storage).task()]
+        tasks = [self.sharing.task(), Eraser(hub.store, hub.storage, clock=clock).task()]
         await stack.enter_async_context(hub.tasks.running(tasks))
         if copies:
             await self.start_copying()
@@ -111,7 +105,7 @@ class Member:
         async def matches():
             return (await self.storage_health()).get("sharing") == sharing
 
-        await until(matches)
+        await eventually(matches)
 
     def path(self, content) -> Path:
         name = hashlib.sha256(content).hexdigest()
@@ -127,7 +121,7 @@ class Member:
 
     async def end(self, *, cancel=False, force=False):
         await self.migration.end(OPERATOR, self.hub.now(), cancel=cancel, force=force)
-        await until(lambda: self.state == "none")
+        await eventually(lambda: self.state == "none")
 
 
 class Cluster:
@@ -168,7 +162,7 @@ class Cluster:
         return response
 
     async def publish(self, member):
-        await until(member.is_ready)
+        await eventually(member.is_ready)
         response = await self.try_publish(member)
         assert response.status == 201, response.body
         return list(self.releases.values())[-1]
@@ -193,7 +187,7 @@ class Cluster:
                 for g in groups
             )
 
-        await until(recorded)
+        await eventually(recorded)
 
 
 @asynccontextmanager

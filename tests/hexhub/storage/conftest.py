@@ -6,8 +6,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from hexhub.node import app
-from hexhub.tasks import storage_migration, storage_sharing
 from tests.hexhub.storage import buckets, clusters
 
 
@@ -19,12 +17,7 @@ def s3_server() -> Iterator[str]:
 
 
 @pytest.fixture
-async def cluster(tmp_path, monkeypatch):
-    """An empty in-process cluster with short task intervals."""
-    monkeypatch.setattr(app, "LAST_FLUSH_S", 0.1)  # the last member to stop has no quorum
-    monkeypatch.setattr(storage_sharing, "INTERVAL_S", 0.1)
-    monkeypatch.setattr(storage_sharing, "RETRY_S", 0.5)
-    monkeypatch.setattr(storage_migration, "INTERVAL_S", 0.1)
-    monkeypatch.setattr(storage_migration, "POLL_S", 0.1)
+async def cluster(tmp_path):
+    """An empty in-process cluster."""
     async with clusters.running(tmp_path) as running:
         yield running

@@ -9,15 +9,12 @@ import pytest
 
 from hexhub import config
 from hexhub.cli.checks_storage import check_storage
-from hexhub.derived import table_scans
 from hexhub.node import background_tasks
 from tests.hexhub.packages import package
 
 
 @pytest.fixture(autouse=True)
-def fast_scans(monkeypatch):
-    monkeypatch.setattr(table_scans, "SETTLE_S", 0)
-    monkeypatch.setattr(table_scans, "PAUSE_S", 0)
+def storage_checks_only(monkeypatch):
     monkeypatch.setattr("hexhub.cli.doctor.run_checks", check_storage)
 
 

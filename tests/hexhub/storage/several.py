@@ -17,6 +17,7 @@ from hexhub.storage.local import LocalStorage
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.spool import Spool
+from tests.support.clock import ManualClock
 
 SECRET = b"a secret that is long enough, yes"
 RESERVE = 1 << 20
@@ -25,7 +26,8 @@ RESERVE = 1 << 20
 class One:
     """One node: its storage, and the folder behind it."""
 
-    def __init__(self, name: str, folder: Path, nodes: dict[str, One]) -> None:
+    def __init__(self, name: str, folder: Path, nodes: dict[str, One], clock: ManualClock) -> None:
+        self.clock = clock
         self.name = name
         self.folder = folder
         self.nodes = nodes
@@ -43,7 +45,7 @@ class One:
             on_raft=lambda link: link.close(),
         )
         self.local = LocalStorage(folder / "storage", journals=folder / "arriving")
-        self.cache = ReplicaCache(folder / "cache")
+        self.cache = ReplicaCache(folder / "cache", clock)
         self.storage = PeerStorage(
             self.local,
             Spool(folder / "spool"),
@@ -52,7 +54,8 @@ class One:
             self.members,
             cache=self.cache,
             is_cut_off=lambda: self.cut_off,
-            reserve=DiskReserve(folder, RESERVE),
+            reserve=DiskReserve(folder, RESERVE, clock),
+            clock=clock,
         )
 
     def _hello(self) -> Hello:
@@ -96,12 +99,13 @@ class One:
 
 @asynccontextmanager
 async def several(folder: Path, count: int) -> AsyncIterator[list[One]]:
-    """Nodes `n1`, `n2`, … that know one another."""
+    """Nodes `n1`, `n2`, … that know one another, and share a clock."""
+    clock = ManualClock()
     nodes: dict[str, One] = {}
     for number in range(1, count + 1):
         name = f"n{number}"
         (folder / name).mkdir()
-        nodes[name] = One(name, folder / name, nodes)
+        nodes[name] = One(name, folder / name, nodes, clock)
     for node in nodes.values():
         node.address = await node.streams.listen(("127.0.0.1", 0))
     try:

@@ -12,11 +12,14 @@ def serve(one, backlog):
     node = SimpleNamespace(
         clustered=True, streams=one.streams, members=one.members, settings=one, store=one
     )
-    return Backlogs(node, backlog and SimpleNamespace(backlog=AsyncMock(return_value=backlog)))
+    return Backlogs(
+        node,
+        backlog and SimpleNamespace(backlog=AsyncMock(return_value=backlog)),
+        one.clock.timings,
+    )
 
 
-async def test_a_member_that_cannot_report_its_backlog_is_unknown(tmp_path, monkeypatch):
-    monkeypatch.setattr("hexhub.storage.backlog.TIMEOUT_S", 60)
+async def test_a_member_that_cannot_report_its_backlog_is_unknown(tmp_path):
     behind = Backlog(missing=2, index=9, complete_index=4)
     async with several(tmp_path, 6) as (local, peer, older, down, moved, partitioned):
         for one in (peer, older, down, moved, partitioned):

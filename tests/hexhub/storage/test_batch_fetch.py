@@ -36,9 +36,13 @@ async def fetch_batch(node, contents):
     return [each for each in contents if sha256(each) in node.storage.wanted]
 
 
-def leave_free(monkeypatch, size):
-    monkeypatch.setattr(disk_reserve, "MEASUREMENT_S", 0)
-    monkeypatch.setattr(disk_reserve, "free_bytes", lambda folder: size)
+@pytest.fixture
+def leave_free(nodes, monkeypatch):
+    def leave_free(size):
+        monkeypatch.setattr(disk_reserve, "free_bytes", lambda folder: size)
+        nodes[0].clock.advance(disk_reserve.MEASUREMENT_S)
+
+    return leave_free
 
 
 @pytest.mark.parametrize("older", [False, True])
@@ -77,7 +81,9 @@ async def test_a_batch_is_stored_without_group_commit(nodes):
 
 @pytest.mark.parametrize("content", [SMALL[0], LARGE], ids=["small", "large"])
 @pytest.mark.parametrize("path", ["single", "batch", "unstored"])
-async def test_an_object_with_a_wrong_checksum_is_rejected(nodes, monkeypatch, content, path):
+async def test_an_object_with_a_wrong_checksum_is_rejected(
+    nodes, monkeypatch, leave_free, content, path
+):
     checksum, source = sha256(content), nodes[1]
     await store(source, [content])
     await source.read(checksum)  # the source now sends it without verifying it again
@@ -86,7 +92,7 @@ async def test_an_object_with_a_wrong_checksum_is_rejected(nodes, monkeypatch, c
     if path == "batch":
         assert await fetch_batch(nodes[0], [content]) == [content]
     else:
-        leave_free(monkeypatch, 0 if path == "unstored" else 1 << 40)
+        leave_free(0 if path == "unstored" else 1 << 40)
         with pytest.raises(NotFound):
             await nodes[0].storage.fetch(checksum)
     assert await nodes[0].local.is_empty()
@@ -101,21 +107,21 @@ async def test_a_corrupt_object_does_not_hold_up_its_batch(nodes):
 
 
 @pytest.mark.parametrize("contents", [SMALL, [LARGE]], ids=["small", "large"])
-async def test_a_batch_stops_above_the_disk_reserve(nodes, monkeypatch, contents):
+async def test_a_batch_stops_above_the_disk_reserve(nodes, leave_free, contents):
     await store(nodes[1], contents)
-    leave_free(monkeypatch, RESERVE + disk_reserve.HEADROOM + 1000)
+    leave_free(RESERVE + disk_reserve.HEADROOM + 1000)
     with pytest.raises(StorageFull):
         await fetch_batch(nodes[0], contents)
     assert await nodes[0].local.is_empty()
-    leave_free(monkeypatch, 1 << 40)
+    leave_free(1 << 40)
     assert await fetch_batch(nodes[0], contents) == []
 
 
-async def test_a_replica_at_its_disk_reserve_serves_without_caching(nodes, monkeypatch):
+async def test_a_replica_at_its_disk_reserve_serves_without_caching(nodes, monkeypatch, leave_free):
     replica = nodes[0]
     replica.role = "replica"
     await store(nodes[1], [SMALL[0], LARGE])
-    leave_free(monkeypatch, RESERVE)
+    leave_free(RESERVE)
     monkeypatch.setattr(peers, "UNSTORED_MAX", 1000)
     blob = await replica.storage.open(sha256(SMALL[0]))
     assert await blob.read() == SMALL[0]
@@ -136,19 +142,19 @@ async def test_a_voter_at_its_disk_reserve_refuses_objects_from_peers(nodes, mon
     assert [node.holds(sha256(LARGE)) for node in nodes] == [True, False, False]
 
 
-async def test_concurrent_claims_share_the_free_space(tmp_path, monkeypatch):
-    leave_free(monkeypatch, 150)
+async def test_concurrent_claims_share_the_free_space(tmp_path, leave_free):
+    leave_free(150)
     reserve = disk_reserve.DiskReserve(tmp_path, 50)
     async with reserve.claim(60):
         with pytest.raises(StorageFull):
             await reserve.claim(60).__aenter__()
 
 
-async def test_a_mirrored_file_may_use_half_of_the_reserve(nodes, monkeypatch):
+async def test_a_mirrored_file_may_use_half_of_the_reserve(nodes, leave_free):
     node = nodes[0]
-    leave_free(monkeypatch, RESERVE // 2 - 1)
+    leave_free(RESERVE // 2 - 1)
     with pytest.raises(StorageFull):
         await node.storage.keep(node.spooled(LARGE))
-    leave_free(monkeypatch, RESERVE - 1)
+    leave_free(RESERVE - 1)
     await node.storage.keep(node.spooled(LARGE))
     assert node.holds(sha256(LARGE))

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -23,6 +21,7 @@ from hexhub.storage import backfill, disk_reserve
 from hexhub.storage.backfill import Backfill, Backlog
 from hexhub.task_runner import TaskRunner
 from tests.hexhub.storage.several import One, several
+from tests.support.polling import eventually
 
 CONTENT = b"an object"
 NAME = hashlib.sha256(CONTENT).digest()
@@ -36,21 +35,10 @@ def _point(tx: Transaction, checksum: bytes) -> None:
 
 
 @asynccontextmanager
-async def _catching_up(node: One, store: Store) -> AsyncIterator[None]:
-    work = Backfill(
-        node.storage,
-        store,
-        objects.REFERENCING_TABLES,
-        objects.checksums_of,
-        partial(table_scans.referenced_objects, settle_s=0),
-    )
-    task = asyncio.create_task(TaskRunner().run(work.task()))
-    try:
-        yield
-    finally:
-        task.cancel()
-        with suppress(asyncio.CancelledError):
-            await task
+async def _catching_up(node: One, store: Store) -> AsyncIterator[TaskRunner]:
+    runner = TaskRunner(clock=node.clock)
+    async with runner.running([_backfill(node, store).task()]):
+        yield runner
 
 
 @asynccontextmanager
@@ -63,15 +51,7 @@ async def _tables(folder: Path) -> AsyncIterator[Store]:
 
 
 async def _until_held(node: One) -> None:
-    async with asyncio.timeout(20):
-        while not node.holds(NAME) or node.storage.behind:  # noqa: ASYNC110 - files tell nobody
-            await asyncio.sleep(0.01)
-
-
-@pytest.fixture(autouse=True)
-def _short(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(backfill, "SETTLE_S", 0.0)
-    monkeypatch.setattr(backfill, "RETRY_S", 0.02)
+    await eventually(lambda: node.holds(NAME) and not node.storage.behind)
 
 
 async def test_what_was_missed_is_brought_at_the_start(tmp_path: Path) -> None:
@@ -86,41 +66,36 @@ async def test_what_is_new_is_brought_as_soon_as_it_is_pointed_to(tmp_path: Path
     async with (
         several(tmp_path, 2) as (one, two),
         _tables(tmp_path) as store,
-        _catching_up(two, store),
+        _catching_up(two, store) as runner,
     ):
-        await asyncio.sleep(0.05)
+        await runner.run_until_idle()
         await one.storage.keep(one.spooled(CONTENT))
         await store.transact(_point, NAME)
-        await _until_held(two)
+        await runner.run_until_idle()
+        assert two.holds(NAME)
+        assert not two.storage.behind
 
 
 async def test_what_no_peer_has_is_counted_and_brought_later(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         await store.transact(_point, NAME)
         async with _catching_up(two, store):
-            async with asyncio.timeout(20):
-                while two.storage.behind != 1:  # noqa: ASYNC110
-                    await asyncio.sleep(0.01)
+            await eventually(lambda: two.storage.behind == 1)
             await one.storage.keep(one.spooled(CONTENT))
             await _until_held(two)
 
 
-async def test_continuous_writes_do_not_postpone_the_full_comparison(tmp_path, monkeypatch):
-    now = 0
-    monkeypatch.setattr(backfill, "time", SimpleNamespace(monotonic=lambda: now))
+async def test_continuous_writes_do_not_postpone_the_full_comparison(tmp_path):
     async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         await one.storage.keep(one.spooled(CONTENT))
         await store.transact(_point, NAME)
-        referenced = partial(table_scans.referenced_objects, settle_s=0)
-        task = Backfill(
-            two.storage, store, objects.REFERENCING_TABLES, objects.checksums_of, referenced
-        ).task()
+        task = _backfill(two, store).task()
         async with task.resources():
             await task.step()
             await two.storage.erase(NAME)
             for content in (b"second", b"third"):
                 assert not two.holds(NAME)
-                now += 0.6 * backfill.FULL_SCAN_INTERVAL_S
+                two.clock.advance(0.6 * backfill.FULL_SCAN_INTERVAL_S)
                 await one.storage.keep(one.spooled(content))
                 await store.transact(_point, hashlib.sha256(content).digest())
                 await task.step()
@@ -130,7 +105,12 @@ async def test_continuous_writes_do_not_postpone_the_full_comparison(tmp_path, m
 def _backfill(node: One, store: Store) -> Backfill:
     referenced = partial(table_scans.referenced_objects, settle_s=0)
     return Backfill(
-        node.storage, store, objects.REFERENCING_TABLES, objects.checksums_of, referenced
+        node.storage,
+        store,
+        objects.REFERENCING_TABLES,
+        objects.checksums_of,
+        referenced,
+        node.clock,
     )
 
 
@@ -154,7 +134,7 @@ async def test_a_snapshot_during_a_scan_leaves_the_count_unknown(tmp_path):
         return []
 
     async with several(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
-        work = Backfill(two.storage, store, (), objects.checksums_of, interrupted)
+        work = Backfill(two.storage, store, (), objects.checksums_of, interrupted, two.clock)
         await work.task().step()
         assert await work.backlog() == Backlog()
 

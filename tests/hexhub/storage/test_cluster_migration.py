@@ -13,9 +13,10 @@ from hexhub.errors import StateConflict
 from hexhub.sites.shared import cluster_changes
 from hexhub.storage.ownership import DeletionRefused
 from tests.hexhub.storage import buckets
-from tests.hexhub.storage.clusters import bucket_settings, until
+from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.test_conformance import put
 from tests.hexhub.storage.test_s3 import settings
+from tests.support.polling import eventually
 
 
 async def in_bucket(member, content):
@@ -23,7 +24,7 @@ async def in_bucket(member, content):
 
 
 async def copied(*members):
-    await until(lambda: all(each.state == "copied" for each in members))
+    await eventually(lambda: all(each.state == "copied" for each in members))
 
 
 async def test_a_start_is_refused_until_every_member_is_prepared(cluster, s3_server):
@@ -40,10 +41,10 @@ async def test_a_start_is_refused_until_every_member_is_prepared(cluster, s3_ser
         await first.begin("local")
     await assert_refused("restart hub3 with S3_BUCKET")
     await third.restart(**local | {"s3_bucket": "missing"})
-    await until(third.is_ready)
+    await eventually(third.is_ready)
     await assert_refused("hub3 cannot open the second storage: .* no such bucket")
     await third.restart(**local | {"s3_bucket_path": "hbu"})
-    await until(third.is_ready)
+    await eventually(third.is_ready)
     await assert_refused("hub3 and hub1 use different buckets")
     if third.hub.node.leading:
         await third.hub.node.transfer()
@@ -58,7 +59,7 @@ async def test_members_on_different_storages_serve_erase_and_retain_objects(clus
     first, second, third = voters = await cluster.form(local, local, local)
     replica = await cluster.add("replica", cluster_role="replica", **local)
     await cluster.publish(first)
-    await until(replica.is_ready)
+    await eventually(replica.is_ready)
     await first.begin("s3")
     await first.begin("s3")  # resumes
     await copied(*voters, replica)
@@ -87,7 +88,7 @@ async def test_members_on_different_storages_serve_erase_and_retain_objects(clus
         on_disk = any(each.path(removed).exists() for each in voters)
         return not on_disk and not await in_bucket(first, removed)
 
-    await until(is_erased)
+    await eventually(is_erased)
 
     with pytest.raises(StateConflict, match="restart hub1, hub3 with STORAGE_TYPE=s3"):
         await first.end()

@@ -10,6 +10,7 @@ from hexhub.schema import Release
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.s3 import S3Storage
 from hexhub.tasks.garbage_collection import GarbageCollector, Plan
+from hexhub.timings import Timings
 from tests.hexhub import hubs
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import docs, package
@@ -17,14 +18,15 @@ from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import (
     backdate,
     doctor,
-    fast_scans as fast_scans,
     metric,
     path_of,
     plant,
     publish,
     run_task,
+    storage_checks_only as storage_checks_only,
 )
 from tests.hexhub.storage.test_s3 import settings
+from tests.support.polling import eventually
 
 
 async def test_scheduled_sweep_deletes_only_old_unreferenced_objects(pair):
@@ -35,7 +37,7 @@ async def test_scheduled_sweep_deletes_only_old_unreferenced_objects(pair):
     ).status == 201
     mirrored = await pair.publish("oak", "1.0.0")
     assert (await pair.get("/tarballs/oak-1.0.0.tar")).status == 200
-    await hub.settled(lambda: not hub.hub.mirror.mirrored.under_way)
+    await eventually(lambda: not hub.hub.mirror.mirrored.under_way)
     await hub.hub.mirror.copies.flush()
     old = plant(folder, b"old")
     backdate(folder)
@@ -74,7 +76,7 @@ async def test_mirror_eviction_frees_a_full_disk(pair, monkeypatch):
     hub, mirror, folder = pair.hub, pair.hub.hub.mirror, pair.hub.folder / "data/storage"
     mirrored = await pair.publish("oak", "1.0.0")
     assert (await pair.get("/tarballs/oak-1.0.0.tar")).status == 200
-    await hub.settled(lambda: not mirror.mirrored.under_way)
+    await eventually(lambda: not mirror.mirrored.under_way)
     await mirror.copies.flush()
     await publish(hub, "acorn")
     backdate(folder)
@@ -163,7 +165,9 @@ async def test_a_sweep_needs_ownership_every_voter_and_for_a_bucket_the_leader(
         for name in ("voter", "replica")
     ]
     node = Mock(leading=leading, members=lambda: members, store=AsyncMock())
-    collector = GarbageCollector(node, Mock(sweep=AsyncMock(return_value=1)), AsyncMock())
+    collector = GarbageCollector(
+        node, Mock(sweep=AsyncMock(return_value=1)), AsyncMock(), Timings()
+    )
     collector.plan = AsyncMock(return_value=Plan(set(), 0, 0.0, 1, 1, []))
     assert await collector.sweep(0) == sweeps
     collector.ownership.require_exclusive.side_effect = DeletionRefused("another hub owns it")

@@ -22,6 +22,7 @@ from hexhub.errors import NotFound, StorageFull, StorageReadOnly
 from hexhub.storage import Spooled, group_commit, journal
 from hexhub.storage.file_system import FileSystem
 from hexhub.storage.local import LocalStorage
+from tests.support.polling import eventually
 
 NUMBERS = itertools.count()
 
@@ -59,12 +60,6 @@ def crashed(folder: Path, to: Path) -> Path:
     """A copy of the folder as it is now: what a killed node leaves."""
     shutil.copytree(folder, to)
     return to
-
-
-async def until(true: Callable[[], bool]) -> None:
-    async with asyncio.timeout(20):
-        while not true():  # noqa: ASYNC110 a thread makes it true
-            await asyncio.sleep(0.001)
 
 
 BODIES = [b"", b"x", *(f"package {number} ".encode() * 500 for number in range(20))]
@@ -360,7 +355,7 @@ async def test_a_failed_write_is_told_and_later_ones_succeed(
         )
     assert [type(result) for result in results] == [raised, raised]
     assert {path.name for path in folder.glob("storage/??/*")} == {each.hex() for each in before}
-    await until(lambda: not journals(folder))  # which makes room
+    await eventually(lambda: not journals(folder))  # which makes room
     later = await put(storage, folder, b"one", b"later")
     after = crashed(folder, tmp_path / "after")
     await storage.close()
@@ -382,7 +377,7 @@ async def test_a_journal_stays_until_its_objects_could_be_synced(
         patch.setattr(FileSystem, "sync", fails)
         storage = opened(tmp_path)
         checksums = await put(storage, tmp_path, b"the one that fills it")
-        await until(lambda: bool(lines))
+        await eventually(lambda: bool(lines))
         # From here on each is synced by itself, so no more journals pile up.
         checksums += await put(storage, tmp_path, *BODIES)
         await storage.close()
@@ -425,7 +420,7 @@ async def test_a_journal_holds_few_objects_however_small_they_are(
     storage = opened(tmp_path)
     for _ in range(2):
         await put(storage, tmp_path, *(os.urandom(8) for _ in range(20)))
-    await until(lambda: not journals(tmp_path))
+    await eventually(lambda: not journals(tmp_path))
     await storage.close()
 
 
@@ -434,7 +429,7 @@ async def test_a_quiet_journal_is_emptied(tmp_path: Path, monkeypatch: pytest.Mo
     storage = opened(tmp_path)
     for body in (b"one", b"two"):
         await put(storage, tmp_path, body)
-        await until(lambda: not journals(tmp_path))
+        await eventually(lambda: not journals(tmp_path))
     await storage.close()
 
 

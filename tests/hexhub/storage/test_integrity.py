@@ -12,20 +12,23 @@ from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.upstream import Fetched
 from hexhub.storage import s3, s3_client
 from hexhub.tasks import storage_integrity
+from hexhub.timings import Timings
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import (
     doctor,
-    fast_scans as fast_scans,
     metric,
     path_of,
     plant,
     publish,
     run_task,
+    storage_checks_only as storage_checks_only,
 )
 from tests.hexhub.storage.test_s3 import settings
 from tests.support import members
+from tests.support.clock import ManualClock
+from tests.support.polling import eventually
 
 TARBALL = "/tarballs/oak-1.0.0.tar"
 
@@ -87,8 +90,6 @@ async def test_scrub_hashes_every_object_within_its_period(hub):
 async def test_bucket_outage_clears_without_traffic_and_cache_repairs_bucket(
     tmp_path, s3_server, monkeypatch
 ):
-    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", 0)
-    monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", 60)
     monkeypatch.setattr(s3_client, "TRIES", 1)
     bucket = await buckets.make_bucket(s3_server)
     async with (
@@ -101,10 +102,12 @@ async def test_bucket_outage_clears_without_traffic_and_cache_repairs_bucket(
             faults.down = True
             if failed_write:
                 assert (await mara.publish(package("birch"))).status == 503
+            hub.clock.advance(s3.PROBE_INTERVAL_S + 0.1)
             await run_task(hub, "storage_probe")
             assert await metric(hub, "hexhub_storage_writable") == 0
             assert (await node("storage", "verify")).code == 6
             faults.down = False
+            hub.clock.advance(s3.PROBE_INTERVAL_S + 0.1)
             await run_task(hub, "storage_probe")
             assert faults.seen[-1][0] in (("PUT",) if failed_write else ("GET", "HEAD"))
             assert await metric(hub, "hexhub_storage_writable") == 1
@@ -164,8 +167,8 @@ async def test_hybrid_cache_retains_an_object_that_the_bucket_lost(tmp_path, s3_
 
 
 async def test_known_outage_does_not_wait_for_the_bucket(s3_server, monkeypatch):
-    monkeypatch.setattr(s3, "OUTAGE_WAIT_S", 0)
-    storage = await s3.S3Storage.connect(await buckets.make_bucket(s3_server))
+    clock = ManualClock(Timings(s3_outage_wait_s=0))
+    storage = await s3.S3Storage.connect(await buckets.make_bucket(s3_server), clock)
     monkeypatch.setattr(storage, "_head", lambda _: asyncio.Event().wait())
     storage.last_error = "EndpointConnectionError"
     with pytest.raises(Unavailable):
@@ -179,7 +182,7 @@ async def cache_and_lose(pair, *paths):
     await pair.publish("oak", "1.0.0")
     for path in paths:
         assert (await pair.get(path)).status == 200
-    await pair.hub.settled(lambda: not hub.mirror.mirrored.under_way)
+    await eventually(lambda: not hub.mirror.mirrored.under_way)
     await hub.mirror.copies.flush()
     for row in hub.mirror.copies.all():
         await hub.storage.erase(row.checksum)
@@ -206,7 +209,7 @@ async def test_lost_mirror_objects_are_refetched_although_a_peer_vouches(pair, a
     pair.hub.clock.ahead = timedelta(seconds=age_s)
     for path in paths:
         assert (await pair.get(path)).status == 200, path
-    await pair.hub.settled(lambda: not mirror.mirrored.under_way)
+    await eventually(lambda: not mirror.mirrored.under_way)
     assert await pair.hub.hub.storage.missing(row.checksum for row in rows.values()) == []
     assert pair.hub.hub.storage.damaged == 0
 

@@ -16,12 +16,12 @@ from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import (
     backdate,
     doctor,
-    fast_scans as fast_scans,
     metric,
     path_of,
     plant,
     publish,
     run_task,
+    storage_checks_only as storage_checks_only,
 )
 from tests.hexhub.storage.test_s3 import settings
 

@@ -107,11 +107,9 @@ async def test_what_nobody_has_is_not_found(tmp_path: Path) -> None:
             await nodes[0].storage.open(NAME)
 
 
-async def test_an_early_read_gives_up_with_a_typed_error(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(peers, "FETCH_WAIT_S", 0.1)
+async def test_an_early_read_gives_up_with_a_typed_error(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as nodes:
+        nodes[0].clock.timings.object_fetch_wait_s = 0.1
         nodes[1].streams.serve(peers.SERVICE, lambda *_: asyncio.sleep(30))
         with pytest.raises(Unavailable, match="still being replicated"):
             await nodes[0].storage.open(NAME)

@@ -12,15 +12,14 @@ from tests.hexhub.storage.several import several
 
 
 @pytest.fixture
-async def nodes(tmp_path, monkeypatch):
-    monkeypatch.setattr(reachability, "RETRY_S", 0)
-    monkeypatch.setattr(reachability, "WAIT_S", 60)
+async def nodes(tmp_path):
     async with several(tmp_path, 3) as nodes:
         yield nodes
 
 
 async def delays(node):
     check = node.storage.reachability
+    node.clock.advance(reachability.RETRY_S)
     return await check.delays_reads(), await check.delays_writes()
 
 
@@ -72,10 +71,11 @@ async def test_voters_that_connect_later_delay_writes_but_do_not_interrupt_reads
     assert await delays(nodes[0]) == (False, True)
 
 
-async def test_a_voter_that_is_never_reached_eventually_serves_reads(tmp_path, monkeypatch):
-    monkeypatch.setattr(reachability, "READ_DELAY_MAX_S", 0)
+async def test_a_voter_that_is_never_reached_eventually_serves_reads(tmp_path):
     async with several(tmp_path, 2) as nodes:
         nodes[0].stop_answering()
+        assert await delays(nodes[0]) == (True, True)
+        nodes[0].clock.advance(reachability.READ_DELAY_MAX_S)
         assert await delays(nodes[0]) == (False, True)
 
 
@@ -83,6 +83,7 @@ async def test_both_health_checks_fail_until_the_voter_is_reached(hub, nodes):
     call = SimpleNamespace(hub=replace(hub.hub, storage=nodes[0].storage), query={})
 
     async def statuses():
+        nodes[0].clock.advance(reachability.RETRY_S)
         return [(await check(call))[1] for check in (health_checks.read, health_checks.ready)]
 
     address = nodes[0].address

@@ -10,12 +10,12 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import NotFound, Unavailable
 from hexhub.http import auth
-from hexhub.sites.shared import cluster_objects
 from hexhub.sites.shared.cluster_objects import ObjectCopy
 from hexhub.storage import open_referenced, peers, replica_cache
 from hexhub.storage.backends import backend_of
 from hexhub.tasks import replica_objects
 from tests.hexhub.packages import package
+from tests.hexhub.storage.maintenance import backdate
 from tests.hexhub.storage.several import several
 
 A, B, C = (letter * 1000 for letter in (b"a", b"b", b"c"))
@@ -26,8 +26,7 @@ def name(content):
 
 
 @pytest.fixture
-async def nodes(tmp_path, monkeypatch):
-    monkeypatch.setattr(replica_cache, "IN_USE_S", 0)
+async def nodes(tmp_path):
     async with several(tmp_path, 4) as nodes:
         nodes[3].role = "replica"
         yield nodes
@@ -49,8 +48,9 @@ async def store(nodes, *contents):
             await node.local.put(node.spooled(content))
 
 
-async def evict(replica, size_max):
+async def evict(replica, size_max, after_s=replica_cache.IN_USE_S):
     """Run an eviction and return the contents that remain on the disk."""
+    replica.clock.advance(after_s)
     await replica_objects.evict(replica.storage, replica.cache, size_max)
     return {path.read_bytes() for path in (replica.folder / "cache").glob("??/*")}
 
@@ -97,11 +97,12 @@ async def test_a_scan_does_not_displace_requested_objects(voters, replica):
     assert await evict(replica, 1000) == {A}
 
 
-async def test_an_object_in_use_is_not_evicted(voters, replica, monkeypatch):
-    monkeypatch.setattr(replica_cache, "IN_USE_S", 3600)
+async def test_an_object_in_use_is_not_evicted(voters, replica):
+    replica.clock.stop()
     await store(voters, A)
     await replica.read(name(A))
-    assert await evict(replica, 0) == {A}
+    assert await evict(replica, 0, after_s=replica_cache.IN_USE_S - 1) == {A}
+    assert await evict(replica, 0, after_s=2) == set()
 
 
 async def test_the_last_copy_is_retained_and_returned_to_the_voters(voters, replica):
@@ -178,10 +179,11 @@ async def test_a_promoted_replica_moves_its_cache_into_storage(replica):
 @pytest.mark.parametrize(
     "after", [{"n2", "n3"}, {"n1", "n2", "n3", "n4"}], ids=["demote", "promote"]
 )
-async def test_a_role_change_waits_for_the_new_quorum(nodes, replica, after, monkeypatch):
+async def test_a_role_change_waits_for_the_new_quorum(nodes, replica, after):
     await store(nodes[:2], A)
     await replica.read(name(A))  # a cached copy does not count
     copy = ObjectCopy(
+        clock=replica.clock,
         inventory=nodes[0].storage.inventory,
         members=nodes[0].storage._members,
         targets=sorted(after),
@@ -195,7 +197,7 @@ async def test_a_role_change_waits_for_the_new_quorum(nodes, replica, after, mon
     assert await copy.run({name(A)}, 0)
     for node in nodes[2:]:
         node.stop_answering()
-    monkeypatch.setattr(cluster_objects, "NO_RESPONSE_S", 0)
+    replica.clock.timings.copy_no_response_s = 0
     with pytest.raises(Unavailable, match="cannot list the objects on n3"):
         await copy.run({name(A)}, 0)
 
@@ -241,12 +243,12 @@ async def test_a_replica_catches_up_before_it_rejects_a_key(hub, mara):
     barrier.assert_awaited_once()
 
 
-async def test_the_sweep_retains_referenced_objects(hub, mara, replica, monkeypatch):
-    monkeypatch.setattr(replica_objects, "GRACE_S", -1)
+async def test_the_sweep_retains_referenced_objects(hub, mara, replica):
     await mara.publish(package("acorn"))
     for content in (A, package("acorn")):
         await replica.cache.put(replica.spooled(content))
-    await replica_objects.sweep(hub.hub.node, replica.cache)
+    backdate(replica.folder / "cache")
+    await replica_objects.sweep(hub.hub.node, replica.cache, hub.timings)
     assert await evict(replica, None) == {package("acorn")}
 
 
@@ -264,9 +266,9 @@ async def test_a_former_cache_is_deleted_only_after_its_last_copies_are_stored(h
         patch.object(backend_of(storage), "put", side_effect=Unavailable("down")),
         pytest.raises(Unavailable),
     ):
-        await replica_objects.remove_former_cache(*arguments)
+        await replica_objects.remove_former_cache(*arguments, hub.clock)
     assert await replica.cache.missing([name(tarball)]) == []
 
-    await replica_objects.remove_former_cache(*arguments)
+    await replica_objects.remove_former_cache(*arguments, hub.clock)
     assert await storage.missing([name(tarball), name(A)]) == [name(A)]
     assert not folder.exists()

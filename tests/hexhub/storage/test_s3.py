@@ -29,11 +29,11 @@ from tests.hexhub.packages import docs, package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.buckets import Faults
 from tests.hexhub.storage.test_conformance import put, read
+from tests.support.clock import ManualClock
 
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(s3, "RETRY_S", 0.01)
     monkeypatch.setattr(s3_client, "TRIES", 2)
 
 
@@ -41,7 +41,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
 async def proxied(s3_server: str) -> AsyncIterator[tuple[S3Storage, Faults]]:
     bucket = await buckets.make_bucket(s3_server)
     async with buckets.faulty(s3_server) as (address, faults):
-        storage = await S3Storage.connect(replace(bucket, endpoint=address))
+        storage = await S3Storage.connect(replace(bucket, endpoint=address), ManualClock())
         yield storage, faults
         await storage.close()
 

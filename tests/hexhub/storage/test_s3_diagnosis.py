@@ -15,10 +15,12 @@ from hexhub.config import describe, load
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.s3_url import S3Url
 from hexhub.node.components import backup_bucket_of, bucket_of
-from hexhub.storage import s3, s3_client, s3_diagnosis
+from hexhub.storage import s3_client, s3_diagnosis
 from hexhub.storage.s3 import S3Storage
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
+from tests.hexhub.storage.buckets import probe
 from tests.ports import free_port
+from tests.support.clock import ManualClock
 
 READ, WRITE, DELETE, LIST = "s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket"
 NAMED_HOST = {"AWS_S3_HOST": "s3.test", "AWS_S3_PATH_STYLE": "false"}
@@ -51,9 +53,6 @@ def isolated(monkeypatch):
     monkeypatch.setenv("NO_PROXY", "*")
     monkeypatch.setenv("no_proxy", "*")
     monkeypatch.setattr(s3_client, "TRIES", 1)
-    monkeypatch.setattr(s3_client, "CONNECT_S", 60)
-    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", -1)
-    monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", 60)
 
 
 @pytest.fixture
@@ -63,7 +62,7 @@ def connect(servers, tmp_path):
         settings = {
             name: text for name, text in (servers[server].settings | changes).items() if text
         }
-        storage = await kind.connect(bucket_of(load(settings, checkout=tmp_path)))
+        storage = await kind.connect(bucket_of(load(settings, checkout=tmp_path)), ManualClock())
         try:
             yield storage
         finally:
@@ -80,7 +79,7 @@ async def assert_reported(storage, error, cause, setting):
     assert setting in str(raised.value)
     assert PASSWORD not in str(raised.value)
     if error is Unavailable:
-        assert not await storage.writable()
+        assert not await probe(storage)
         assert cause in storage.diagnosis.cause
         assert setting in storage.diagnosis.fix
     for private in (BUCKET, USER, "127.0.0.1", ".test"):
@@ -91,7 +90,7 @@ async def assert_reported(storage, error, cause, setting):
 async def test_correct_settings_have_no_diagnosis(connect, server):
     async with connect(server, {}) as storage:
         await storage.check()
-        assert (await storage.writable(), storage.diagnosis) == (True, None)
+        assert (await probe(storage), storage.diagnosis) == (True, None)
 
 
 @pytest.mark.parametrize(
@@ -177,7 +176,7 @@ async def test_a_wrong_clock_and_its_correction(connect, monkeypatch):
             await storage.open(bytes(32))
         assert "clocks" in storage.diagnosis.cause, "a HEAD response has no error code"
         monkeypatch.setattr(botocore.auth, "get_current_datetime", now)
-        assert (await storage.writable(), storage.diagnosis) == (True, None)
+        assert (await probe(storage), storage.diagnosis) == (True, None)
 
 
 async def test_a_probe_finds_the_cause_of_a_failed_download(connect):
@@ -185,7 +184,7 @@ async def test_a_probe_finds_the_cause_of_a_failed_download(connect):
         storage._listing_due_at = float("inf")
         with pytest.raises(Unavailable):
             await storage.open(bytes(32))
-        assert not await storage.writable()
+        assert not await probe(storage)
         assert storage.diagnosis.fix == "correct AWS_SECRET_ACCESS_KEY"
 
 
@@ -193,19 +192,19 @@ async def test_a_probe_that_times_out_between_retries_reports_the_attempt(connec
     monkeypatch.setattr(s3_client, "TRIES", 100)
     async with connect("http", {"AWS_S3_SCHEME": ""}) as storage:
         for seconds in (0.1, 1, 10, 60):  # until the first attempt ends before the probe does
-            monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", seconds)
-            assert not await storage.writable()
+            storage.clock.timings.s3_probe_s = seconds
+            assert not await probe(storage)
             if "in time" not in storage.diagnosis.cause:
                 break
         assert storage.last_error == "TimeoutError"
         assert storage.diagnosis.fix == "set AWS_S3_SCHEME=http"
 
 
-async def test_a_server_that_never_responds(connect, monkeypatch):
-    monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", 0.1)
+async def test_a_server_that_never_responds(connect):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         async with connect("http", {"AWS_S3_PORT": str(silent.getsockname()[1])}) as storage:
-            assert not await storage.writable()
+            storage.clock.timings.s3_probe_s = 0.1
+            assert not await probe(storage)
             assert "in time" in storage.diagnosis.cause
 
 
@@ -247,8 +246,8 @@ async def test_a_past_cause_does_not_explain_a_later_failure(connect, monkeypatc
     async with connect("http", {}) as storage:
         with monkeypatch.context() as skewed:
             skewed.setattr(botocore.auth, "get_current_datetime", lambda: now() - timedelta(days=1))
-            assert not await storage.writable()
-        assert await storage.writable()
+            assert not await probe(storage)
+        assert await probe(storage)
 
         async def refuse(checksum):
             raise Unavailable("the bucket belongs to another hub")

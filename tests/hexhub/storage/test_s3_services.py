@@ -13,12 +13,11 @@ from hexhub.storage.s3 import Archived, S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.test_conformance import put, read
+from tests.support.clock import ManualClock
 
 
 @pytest.fixture
 async def proxy(s3_server, monkeypatch):
-    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", -1)
-    monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", 60)
     monkeypatch.setattr(s3_client, "THROTTLE_S", 0.001)
     bucket = await buckets.make_bucket(s3_server)
     async with buckets.faulty(s3_server) as (address, faults):
@@ -32,7 +31,7 @@ def faults(proxy):
 
 @pytest.fixture(params=[S3Storage, BackupBucket])
 async def storage(proxy, request):
-    storage = await request.param.connect(proxy[0])
+    storage = await request.param.connect(proxy[0], ManualClock())
     yield storage
     await storage.close()
 
@@ -101,21 +100,23 @@ async def test_the_check_requires_the_permission_to_list(storage, faults):
         await storage.check()
 
 
-async def test_a_deleted_bucket_is_not_writable(storage, monkeypatch):
-    monkeypatch.setattr(s3, "LISTING_INTERVAL_S", 0)
+async def test_a_deleted_bucket_is_not_writable(storage):
+    storage.clock.stop()
     assert await storage.writable()
     await storage._client.delete_bucket(Bucket=storage.bucket_name)
+    storage.clock.advance(s3.LISTING_INTERVAL_S + 1)
     assert not await storage.writable()
-    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", 3600)
     storage.last_error = None  # as after a HEAD request, which returns an ordinary 404
     assert not await storage.writable()
-    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", -1)
     await storage._client.create_bucket(Bucket=storage.bucket_name)
-    assert await storage.writable()
+    assert await buckets.probe(storage)
 
 
 async def test_a_replica_at_its_disk_reserve_reads_from_the_bucket(proxy, spool, tmp_path):
-    cache, reserve = ReplicaCache(tmp_path / "cache"), disk_reserve.DiskReserve(tmp_path, 1 << 60)
+    cache, reserve = (
+        ReplicaCache(tmp_path / "cache", ManualClock()),
+        disk_reserve.DiskReserve(tmp_path, 1 << 60),
+    )
     bucket = await S3Storage.connect(proxy[0])
     storage = ReplicaBucketStorage(bucket, cache, spool, lambda: True, reserve)
     assert await read(storage, await put(storage, spool, b"content")) == b"content"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.storage import s3, s3_client
+from hexhub.storage import s3_client
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
@@ -24,7 +24,6 @@ ILLS = (503, 500, 0)
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(s3, "RETRY_S", 0.01)
     monkeypatch.setattr(s3_client, "TRIES", 1)  # so that a fault is felt, and not smoothed over
 
 

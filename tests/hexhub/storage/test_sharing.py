@@ -11,12 +11,13 @@ from hexhub.errors import StateConflict
 from hexhub.sites.shared import cluster_changes, cluster_safety, storage_sharing
 from hexhub.storage import disk_reserve, ownership
 from tests.hexhub.storage import buckets
-from tests.hexhub.storage.clusters import bucket_settings, until
+from tests.hexhub.storage.clusters import bucket_settings
 from tests.hexhub.storage.test_s3 import settings
+from tests.support.polling import eventually
 
 
 async def assert_out_of_service(cluster, member, setting):
-    await until(lambda: member.hub.node.status().quorum)  # "no quorum" is reported first
+    await eventually(lambda: member.hub.node.status().quorum)  # "no quorum" is reported first
     for check in ("ready", "read"):
         response = await member.health(check)
         assert (response.status, response.value["status"]) == (503, "storage mismatch")
@@ -51,7 +52,7 @@ async def test_other_endpoints_and_hybrid_storage_share_a_bucket_and_leave_it_un
         async def is_clean():
             return not await keys_of(first)
 
-        await until(is_clean)
+        await eventually(is_clean)
         await first.sharing.bucket.write_member_marker("left-by-a-crash")
         assert await ownership.is_unused(first.sharing.bucket)
         await cluster.publish(second)
@@ -93,11 +94,11 @@ async def test_a_copied_bucket_is_refused_until_all_members_have_moved(cluster, 
         await member.restart(s3_bucket_path="copy")
         await member.reports("mismatch")
         await assert_out_of_service(cluster, member, "S3_BUCKET_PATH")
-    await until(first.is_ready)
+    await eventually(first.is_ready)
 
     await first.stop()
-    await until(lambda: not all(each.reachable for each in second.hub.node.members()))
-    await until(lambda: second.hub.node.status().leader in (second.name, third.name))
+    await eventually(lambda: not all(each.reachable for each in second.hub.node.members()))
+    await eventually(lambda: second.hub.node.status().leader in (second.name, third.name))
     await assert_out_of_service(cluster, second, "S3_BUCKET_PATH")
 
     await first.start(s3_bucket_path="copy")
@@ -114,7 +115,7 @@ async def test_an_s3_voter_among_local_ones_still_stores_their_objects(cluster, 
     odd = await cluster.add("odd", **await bucket_settings(s3_server))
     await odd.reports("mismatch")
     await assert_out_of_service(cluster, odd, "hexhub storage migration start")
-    await until(lambda: len(first.hub.node.voters()) == 2 and odd.sharing.pair.second)
+    await eventually(lambda: len(first.hub.node.voters()) == 2 and odd.sharing.pair.second)
 
     assert odd.path(await cluster.publish(first)).exists()  # two voters need both disks
     assert await odd.sharing.bucket.is_empty()
@@ -133,7 +134,7 @@ async def test_the_hub_is_not_left_to_a_voter_with_other_storage(cluster, s3_ser
     await cluster.established(first)
     odd = await cluster.add("odd")
     await odd.reports("mismatch")
-    await until(lambda: len(first.hub.node.voters()) == 2)
+    await eventually(lambda: len(first.hub.node.voters()) == 2)
 
     async def is_reported():
         return "Correct STORAGE_TYPE" in (await cluster_safety.check(first.hub, 1))["waits_for"]
@@ -141,7 +142,7 @@ async def test_the_hub_is_not_left_to_a_voter_with_other_storage(cluster, s3_ser
     leave = cluster_changes.MemberChange(action="leave", name=first.name, origin=OPERATOR)
     with pytest.raises(StateConflict, match="the storage of odd differs"):
         await cluster_changes.apply(first.hub, leave)
-    await until(is_reported)
+    await eventually(is_reported)
     await cluster_changes.apply(first.hub, replace(leave, action="remove", name="odd"))
     assert (await cluster_safety.check(first.hub, 1))["safe"]
 
@@ -177,7 +178,7 @@ async def test_a_reconfigured_member_refuses_uploads_until_it_is_verified(
         await cluster.established(first)
         faults.down = True
         odd = await cluster.add("odd", **s3 | {"s3_bucket_path": "hbu"})
-        await until(lambda: len(odd.hub.node.voters()) == 2)
+        await eventually(lambda: len(odd.hub.node.voters()) == 2)
         assert (await cluster.try_publish(odd)).status == 503
         assert (await odd.storage_health())["sharing"] == "unverified"
         faults.down = False

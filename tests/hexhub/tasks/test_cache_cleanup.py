@@ -3,13 +3,11 @@
 import hashlib
 
 from hexhub import config
-from hexhub.derived import table_scans
 from hexhub.node import background_tasks
 from tests.hexhub.packages import package
 
 
-async def test_a_replaced_release_is_evicted_from_memory(hub, mara, monkeypatch):
-    monkeypatch.setattr(table_scans, "SETTLE_S", 0)
+async def test_a_replaced_release_is_evicted_from_memory(hub, mara):
     settings = config.load({"UPSTREAM_ENABLED": "false"}, checkout=hub.folder)
     tasks = {each.name: each for each in background_tasks.configured(hub.hub, settings)}
     await hub.organization("acme", mara)

@@ -14,7 +14,6 @@ from hexhub.domain.operations.locks import Locked
 from hexhub.errors import Invalid, StateConflict
 from hexhub.schema import AuditRecord, Job, OperationLock, PendingOperation, Setting, User
 from hexhub.task_runner import BatchFailed
-from hexhub.tasks import operations
 from hexhub.tasks.operations import Operations, Stuck
 
 BROKEN = set()
@@ -82,7 +81,7 @@ async def start(hub, operation, origin=OPERATOR):
 
 
 async def resume_elsewhere(hub):
-    other = Operations(hub.hub.store, "other", hub.hub.now)
+    other = Operations(hub.hub.store, "other", hub.hub.clock)
     await other.resume()
     await other.resume()
 
@@ -182,7 +181,6 @@ async def test_batch_with_a_lost_acknowledgment_is_not_repeated(hub, monkeypatch
             raise NoLeader("there is no leader")
         return calls[-1]
 
-    monkeypatch.setattr(operations, "RETRY_S", 0)
     monkeypatch.setattr(hub.hub.store, "transact_in_thread", lose_second_response)
     await run(hub, Fill(name="a", count=100))
     assert filled(hub, "a") == [b"x"] * 100

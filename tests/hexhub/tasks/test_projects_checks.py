@@ -40,7 +40,7 @@ async def mara(hub: TestHub) -> Person:
 
 @pytest.fixture
 async def checks(hub: TestHub, mara: Person) -> ProjectChecks:
-    checks = ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.now)
+    checks = ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.clock)
     hub.hub.store.subscribe(checks.changed)
     return checks
 

@@ -24,7 +24,7 @@ async def test_projects_share_the_upgrade_candidates_and_administrators(hub):
         patch.object(lock_findings, "Upgrades", wraps=lock_findings.Upgrades) as upgrades,
         patch.object(table_scans, "collect_rows", wraps=table_scans.collect_rows) as scans,
     ):
-        await ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.now).check_old()
+        await ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.clock).check_old()
 
     assert upgrades.call_count == 1
     assert [call.args[1] for call in scans.call_args_list].count(Membership) == 1
@@ -41,5 +41,5 @@ async def test_a_recheck_writes_nothing_while_the_organization_is_being_deleted(
     await store.transact(lambda tx: tx.delete(tx.get(Organization, aged.LARGE_ORG)))
     hub.clock.ahead += CHECK_EVERY
     store.on_proposal = lambda name, size: proposed.append(name)
-    await ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.now).check_old()
+    await ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.clock).check_old()
     assert proposed == []

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
@@ -15,17 +14,12 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import CannotStart, NotFound
 from hexhub.schema import OperationLock, Release, Removed
-from hexhub.task_runner import TaskRunner
 from hexhub.tasks.removed_objects import Eraser
 from tests.hexhub.hubs import Person, TestHub
+from tests.support.clock import ManualClock
 from tests.support.packages import tarball
 
 TARBALL = tarball("acorn", "1.0.0", {"src/a.erl": b"-module(a).\n"})
-
-
-@pytest.fixture(autouse=True)
-def fast_scans(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("hexhub.derived.table_scans.SETTLE_S", 0)
 
 
 async def published(hub: TestHub, mara: Person, repository: str | None = None) -> bytes:
@@ -45,7 +39,7 @@ async def remove(hub: TestHub) -> None:
 
 async def test_a_removed_tarball_is_erased(hub: TestHub, mara: Person) -> None:
     checksum = await published(hub, mara)
-    eraser = Eraser(hub.hub.store, hub.hub.storage)
+    eraser = Eraser(hub.hub.store, hub.hub.storage, clock=hub.clock)
     assert await eraser.erase_removed() == 0
 
     await remove(hub)
@@ -61,7 +55,9 @@ async def test_restart_erases_only_the_removals_that_it_missed(
 ) -> None:
     def restarted(cluster: str = "one") -> Eraser:
         path = tmp_path / "derived" / "erased"
-        return Eraser(hub.hub.store, hub.hub.storage, path=path, cluster_id=lambda: cluster)
+        return Eraser(
+            hub.hub.store, hub.hub.storage, path=path, cluster_id=lambda: cluster, clock=hub.clock
+        )
 
     await published(hub, mara)
     assert (await mara.publish(tarball("acorn", "1.1.0", {"a": b"a"}))).status == 201
@@ -85,9 +81,9 @@ async def test_object_that_was_still_referenced_is_erased_after_a_restart(
     await published(hub, mara, "forest")
     await remove(hub)
     store, storage, path = hub.hub.store, hub.hub.storage, tmp_path / "erased"
-    assert await Eraser(store, storage, path=path).erase_removed() == 0
+    assert await Eraser(store, storage, path=path, clock=hub.clock).erase_removed() == 0
     assert (await mara.delete("/api/repos/forest/packages/acorn/releases/1.0.0")).status == 204
-    assert await Eraser(store, storage, path=path).erase_removed() == 1
+    assert await Eraser(store, storage, path=path, clock=hub.clock).erase_removed() == 1
 
 
 async def test_what_something_else_points_to_is_kept(hub: TestHub, mara: Person) -> None:
@@ -97,7 +93,7 @@ async def test_what_something_else_points_to_is_kept(hub: TestHub, mara: Person)
 
     await remove(hub)
 
-    assert await Eraser(hub.hub.store, hub.hub.storage).erase_removed() == 0
+    assert await Eraser(hub.hub.store, hub.hub.storage, clock=hub.clock).erase_removed() == 0
     assert (await mara.get("/repos/forest/tarballs/acorn-1.0.0.tar")).status == 200
 
 
@@ -115,7 +111,7 @@ async def test_an_object_that_cannot_be_erased_does_not_keep_the_others(
                 raise CannotStart("the bucket keeps older versions")
             erased.append(wanted)
 
-    eraser = Eraser(hub.hub.store, Storage())  # type: ignore[arg-type]
+    eraser = Eraser(hub.hub.store, Storage(), clock=hub.clock)  # type: ignore[arg-type]
     for _ in range(2):
         with pytest.raises(CannotStart):
             await eraser.erase_removed()
@@ -132,16 +128,11 @@ async def test_a_running_eraser_hears_of_a_removal(hub: TestHub, mara: Person) -
             await erase(wanted)
             erased.set()
 
-    eraser = Eraser(hub.hub.store, Storage())  # type: ignore[arg-type]
-    running = asyncio.get_running_loop().create_task(TaskRunner().run(eraser.task()))
-    try:
+    eraser = Eraser(hub.hub.store, Storage(), clock=hub.clock)  # type: ignore[arg-type]
+    async with hub.hub.tasks.running([eraser.task()]):
         await remove(hub)
         async with asyncio.timeout(120):
             await erased.wait()
-    finally:
-        running.cancel()
-        with contextlib.suppress(asyncio.CancelledError):
-            await running
     with pytest.raises(NotFound):
         await hub.hub.storage.open(checksum)
 
@@ -153,13 +144,13 @@ async def test_a_lagging_member_catches_up_before_it_erases(hub, mara, monkeypat
         (release,) = view.scan(Release)
     await remove(hub)
     monkeypatch.setattr(store, "barrier", lambda: store.transact(lambda tx: tx.put(release)))
-    assert await Eraser(store, hub.hub.storage).erase_removed() == 0
+    assert await Eraser(store, hub.hub.storage, clock=hub.clock).erase_removed() == 0
 
 
 async def test_the_unpacked_copy_is_erased_too(hub, mara):
     checksum, unpacked = await published(hub, mara), AsyncMock()
     await remove(hub)
-    await Eraser(hub.hub.store, hub.hub.storage, unpacked).erase_removed()
+    await Eraser(hub.hub.store, hub.hub.storage, unpacked, clock=hub.clock).erase_removed()
     unpacked.erase.assert_awaited_once_with(checksum)
 
 
@@ -168,7 +159,10 @@ async def test_a_position_from_before_a_rollback_is_ignored(hub, mara, tmp_path)
     await remove(hub)
     path = tmp_path / "erased"
     path.write_bytes(msgspec.msgpack.encode({"index": hub.hub.store.applied + 1000}))
-    assert await Eraser(hub.hub.store, hub.hub.storage, path=path).erase_removed() == 1
+    assert (
+        await Eraser(hub.hub.store, hub.hub.storage, path=path, clock=hub.clock).erase_removed()
+        == 1
+    )
 
 
 def test_removals_moves_and_snapshots_wake_the_task():
@@ -179,17 +173,17 @@ def test_removals_moves_and_snapshots_wake_the_task():
         ([(Release, ())], False),
     ):
         listeners = []
-        task = Eraser(Mock(subscribe=listeners.append), Mock()).task()
+        task = Eraser(Mock(subscribe=listeners.append), Mock(), clock=ManualClock()).task()
         listeners[0](Change(1, keys))
         assert task.wake.is_set() == wakes
 
 
 async def test_a_later_removal_updates_the_saved_position(hub, mara, tmp_path):
     store, storage, path = hub.hub.store, hub.hub.storage, tmp_path / "erased"
-    eraser = Eraser(store, storage, path=path)
+    eraser = Eraser(store, storage, path=path, clock=hub.clock)
     await eraser.erase_removed()
     assert path.exists()
     await published(hub, mara)
     await remove(hub)
     assert await eraser.erase_removed() == 1
-    assert await Eraser(store, storage, path=path).erase_removed() == 0
+    assert await Eraser(store, storage, path=path, clock=hub.clock).erase_removed() == 0

@@ -36,7 +36,7 @@ async def acme():
 @pytest.fixture
 async def hub(tmp_path, acme):
     async with hubs.running(tmp_path, **providers.settings(acme)) as running:
-        acme.now = running.clock
+        acme.now = running.clock.now
         yield running
         assert not running.faults, running.faults[0]
 
@@ -109,13 +109,13 @@ async def test_a_restored_hub_postpones_the_use_of_its_originals_tokens(tmp_path
     secret, file = {"SECRET_KEY_BASE": "x" * 32}, str(tmp_path / "hub.tar.gz")
     settings = providers.settings(acme) | secret
     async with operated(tmp_path / "original", **settings) as node:
-        acme.now = node.hub.clock
+        acme.now = node.hub.clock.now
         await sign_in(node.hub, acme)
         assert (await node("backup", "create", file, "--without-secrets")).code == 0
     environ = secret | {"DATA_DIR": str(tmp_path / "copy/data")}
     assert (await asyncio.to_thread(run, "backup", "restore", file, environ=environ)).code == 0
     async with operated(tmp_path / "copy", **settings) as node:
-        acme.now = node.hub.clock
+        acme.now = node.hub.clock.now
         await look(node.hub, 2 * HOUR)
         assert "refresh" not in acme.asked
         assert "hexhub takeover" in (await unchecked(node.hub))["mara"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -11,7 +12,6 @@ import pytest
 
 from cluster import NoLeader
 from hexhub.schema import PUBLIC, Downloads, Key, KeyUse, Release
-from hexhub.task_runner import TaskRunner
 from hexhub.tasks import usage_counters as counters_module
 from hexhub.tasks.usage_counters import UsageCounters
 from tests.hexhub.hubs import Person, TestHub
@@ -109,18 +109,14 @@ async def test_what_is_counted_while_others_are_written_is_not_lost(
 
 
 async def test_nothing_counts_twice_when_a_node_stops_while_it_writes(
-    hub: TestHub, release: Release, monkeypatch: pytest.MonkeyPatch
+    hub: TestHub, release: Release
 ) -> None:
-    monkeypatch.setattr(counters_module, "FLUSH_EVERY_S", 0.0)
     store = Unwilling(hub.hub.store)
     store.go_on.clear()
     counters = UsageCounters(store)  # type: ignore[arg-type]
     counters.download(release, hub.hub.now())
-    running = asyncio.create_task(TaskRunner().run(counters.task()))
-    await store.began.wait()
-    running.cancel()
-    with pytest.raises(asyncio.CancelledError):
-        await running
+    async with hub.hub.tasks.running([replace(counters.task(), initial_delay_s=0)]):
+        await store.began.wait()
     store.go_on.set()
     await counters.flush()
     assert _counted(hub) == 1

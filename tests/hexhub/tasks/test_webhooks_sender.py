@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -17,11 +16,11 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.webhooks import deliveries, webhooks
 from hexhub.formats import sealed
 from hexhub.schema import Delivery, Hook, Mail
-from hexhub.task_runner import TaskRunner
 from hexhub.tasks import webhooks_sender
 from hexhub.tasks.webhooks_sender import WebhookSender
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
+from tests.support.polling import eventually
 from tests.support.receiver import Receiver, receiver
 
 SECRET, OTHER = b"first secret of 24 bytes", b"other secret of 24 bytes"
@@ -32,14 +31,10 @@ async def sending(hub: TestHub, *hosts: str, offline: bool = False) -> AsyncIter
     """The leader at work; `hosts` are allowed although they are not public."""
     of = hub.hub
     sender = WebhookSender(
-        of.node, of.url, of.keys.sealing_key, of.now, "HexHub test", hosts=hosts, offline=offline
+        of.node, of.url, of.keys.sealing_key, of.clock, "HexHub test", hosts=hosts, offline=offline
     )
-    task = asyncio.create_task(TaskRunner().run(sender.task()))
-    try:
+    async with of.tasks.running([sender.task()]):
         yield sender
-    finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
 
 
 @pytest.fixture
@@ -90,7 +85,7 @@ def rows(hub: TestHub) -> list[Delivery]:
 
 async def settled(hub: TestHub, attempts: int) -> Delivery:
     """The only delivery, once it was tried so often."""
-    await hub.settled(lambda: rows(hub)[0].attempts >= attempts)
+    await eventually(lambda: rows(hub)[0].attempts >= attempts)
     return rows(hub)[0]
 
 
@@ -145,10 +140,12 @@ async def test_two_secrets_sign_while_one_replaces_the_other(
 
 
 async def test_eleven_failures_are_survived_and_twelve_end_the_hook(
-    hub: TestHub, mara: Person, inbox: Receiver, monkeypatch: pytest.MonkeyPatch
+    hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
-    monkeypatch.setattr(webhooks_sender, "BACKOFF_S", 0.0)
-    monkeypatch.setattr(webhooks_sender, "POLL_INTERVAL_S", 0.02)
+    async def advance_to_retry(row):
+        due_s = (datetime.fromisoformat(row.due) - hub.hub.now()).total_seconds()
+        await hub.advance(max(due_s, webhooks_sender.BACKOFF_MAX_S))
+
     await added(hub, inbox)
     inbox.answers = [Response(status=500, text="x" * 5000) for _ in range(11)]
     async with sending(hub, "127.0.0.1"):
@@ -157,7 +154,7 @@ async def test_eleven_failures_are_survived_and_twelve_end_the_hook(
             row = await settled(hub, attempt)
             assert (row.status, row.answer) == (500, "x" * 1024)
             assert row.due is not None
-            hub.clock.ahead += datetime.fromisoformat(row.due) - hub.hub.now()
+            await advance_to_retry(row)
         assert (await settled(hub, 12)).status == 200
         assert len({message.id for message in inbox.messages}) == 1
 
@@ -166,8 +163,8 @@ async def test_eleven_failures_are_survived_and_twelve_end_the_hook(
         of = hub.hub
         await of.store.transact(webhooks.redeliver, OPERATOR, "acme", one.hook, one.id, of.now())
         for attempt in range(1, 13):
-            if due := (await settled(hub, attempt)).due:
-                hub.clock.ahead += datetime.fromisoformat(due) - of.now()
+            if (row := await settled(hub, attempt)).due:
+                await advance_to_retry(row)
 
     assert "12 attempts failed" in (hook_of(hub).off or "")
     with hub.hub.store.view() as view:
@@ -236,9 +233,9 @@ async def test_members_reach_public_addresses_only(
 
 
 async def test_a_receiver_that_hangs_keeps_nobody_waiting(
-    hub: TestHub, mara: Person, inbox: Receiver, monkeypatch: pytest.MonkeyPatch
+    hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
-    monkeypatch.setattr(webhooks_sender, "TIME_S", 1.0)
+    hub.timings.webhook_s = 1.0
     async with receiver() as other:
         inbox.hangs = True
         await added(hub, inbox)
@@ -248,7 +245,7 @@ async def test_a_receiver_that_hangs_keeps_nobody_waiting(
                 await publish(mara, f"1.{number}.0")
             await other.until(3)
             assert len(inbox.messages) == 1
-            await hub.settled(
+            await eventually(
                 lambda: any(row.error == "no response within 1 s" for row in rows(hub))
             )
 
@@ -277,37 +274,39 @@ def test_the_pauses_grow_from_half_a_minute_to_a_day() -> None:
 
 
 async def test_a_test_does_not_wait_until_a_receiver_has_rested(
-    hub: TestHub, mara: Person, inbox: Receiver, monkeypatch: pytest.MonkeyPatch
+    hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
-    monkeypatch.setattr(webhooks_sender, "BACKOFF_S", 3600.0)
-    monkeypatch.setattr(webhooks_sender, "BACKOFF_MAX_S", 3600.0)
+    hub.clock.stop()
     made = await added(hub, inbox)
     inbox.answers = [Response(status=500)]
     async with sending(hub, "127.0.0.1"):
         await publish(mara, "1.0.0")
+        await hub.run_until_idle()
         await settled(hub, 1)
         await publish(mara, "1.1.0")
-        await asyncio.sleep(0.3)
+        await hub.run_until_idle()
         assert len(inbox.messages) == 1
         await hub.hub.store.transact(
             webhooks.queue_test_event, OPERATOR, "acme", made.id, hub.hub.now()
         )
+        await hub.run_until_idle()
         kinds = [message.headers["X-HexHub-Event"] for message in await inbox.until(3)]
     assert kinds == ["release.publish", "release.publish", "hook.test"]
 
 
 async def test_nor_does_an_event_that_somebody_sends_again(
-    hub: TestHub, mara: Person, inbox: Receiver, monkeypatch: pytest.MonkeyPatch
+    hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
-    monkeypatch.setattr(webhooks_sender, "BACKOFF_S", 3600.0)
-    monkeypatch.setattr(webhooks_sender, "BACKOFF_MAX_S", 3600.0)
+    hub.clock.stop()
     made = await added(hub, inbox)
     inbox.answers = [Response(status=500)]
     async with sending(hub, "127.0.0.1"):
         await publish(mara, "1.0.0")
+        await hub.run_until_idle()
         failed = await settled(hub, 1)
         again = (OPERATOR, "acme", made.id, failed.id, hub.hub.now())
         await hub.hub.store.transact(webhooks.redeliver, *again)
+        await hub.run_until_idle()
         ids = [message.headers["webhook-id"] for message in await inbox.until(2)]
     assert ids == [failed.id] * 2
 
@@ -339,5 +338,5 @@ async def test_an_exception_while_building_an_event_counts_as_an_attempt(
     await added(hub, inbox, organization="")
     await mara.publish(tarball("acorn", "1.0.0", {"README.md": b"text"}))
     async with sending(hub):
-        await hub.settled(attempted)
+        await eventually(attempted)
     assert attempted()

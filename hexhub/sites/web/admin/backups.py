@@ -24,8 +24,6 @@ from hexhub.storage.spool import file_chunks
 from hexhub.task_runner import describe
 from hexhub.tasks.jobs import Progress, Work
 
-LISTING_TIMEOUT_S = 4.0
-"""Below the read timeouts of the generated proxy configurations, which would blame the node."""
 LISTED_MAX = 50
 COMPRESSION_RATIO = 3
 """The rough compression ratio of tables in a backup; used for the progress bar only."""
@@ -41,7 +39,7 @@ def routes(used: usage.Usage) -> Routes:
         hub, schedule = call.hub, call.hub.backups
         files, problem = [], None
         try:
-            async with asyncio.timeout(LISTING_TIMEOUT_S):
+            async with asyncio.timeout(hub.timings.backup_listing_s):
                 files = await schedule.entries() if schedule else []
                 if schedule:
                     problem = describe_problem(await schedule.read_ownership(hub.backup_source()))

@@ -26,7 +26,7 @@ from hexhub.sites.web.common.formatting import ago, short, size
 from hexhub.storage.backends import cache_usage
 from hexhub.tasks import missing_administrators
 
-TICKS, TICK_S = 5, 2.0
+TICKS = 5
 """Streams are short so that the browser reconnects and its session is validated again."""
 
 SAMPLE_AGE_MIN_S = 5.0
@@ -77,10 +77,10 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
         async def ticks() -> AsyncIterator[bytes]:
             yield b"retry: 1000\n\n"
             hub = call.hub
-            before = sample(metrics.tallies, hub.mirror)
+            before = sample(metrics.tallies, hub)
             for _ in range(TICKS):
-                await asyncio.sleep(TICK_S)
-                now = sample(metrics.tallies, hub.mirror)
+                await asyncio.sleep(hub.timings.live_metrics_interval_s)
+                now = sample(metrics.tallies, hub)
                 found = format_live_metrics(hub, used.cached_totals(), metrics.history, before, now)
                 body = msgspec.json.encode(found | await _missing_objects(hub))
                 before = now
@@ -93,7 +93,7 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
 
 def _recent_samples(metrics: Metrics, hub: Hub) -> tuple[Sample, Sample]:
     """Return a sample from a few seconds ago and a current one."""
-    now = sample(metrics.tallies, hub.mirror)
+    now = sample(metrics.tallies, hub)
     older = [each for each in metrics.history.samples if now.at - each.at > SAMPLE_AGE_MIN_S]
     return (older[-1] if older else Sample(now.at)), now
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -72,8 +71,8 @@ class Usage:
     async def sums(self, hub: Hub) -> Sums:
         """Return the storage usage totals, recomputing them if the cache has expired."""
         async with self._turn:
-            if time.monotonic() - self._at > CACHE_TTL_S:
-                self._sums, self._at = await _read(hub), time.monotonic()
+            if hub.clock.monotonic() - self._at > CACHE_TTL_S:
+                self._sums, self._at = await _read(hub), hub.clock.monotonic()
             return self._sums
 
     def cached_totals(self) -> Sums:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import heapq
-import time
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -53,9 +52,9 @@ async def newest(hub: Hub, kind: str = "tarballs") -> list[CachedPackage]:
         return []
     cached = _cached.setdefault(hub.store, _Cached())
     async with cached.lock:
-        if time.monotonic() - cached.at >= TTL_S:
+        if hub.clock.monotonic() - cached.at >= TTL_S:
             cached.found = await _read(hub)
-            cached.at = time.monotonic()
+            cached.at = hub.clock.monotonic()
     return cached.found[kind]
 
 

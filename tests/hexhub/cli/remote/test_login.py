@@ -22,6 +22,7 @@ from tests.hexhub import grants, hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import run
 from tests.hexhub.packages import package
+from tests.support.polling import eventually
 
 PASSWORD = "a good password"
 
@@ -39,7 +40,7 @@ class Laptop:
 
     async def login(self, *options, decision="approve"):
         command = asyncio.create_task(self("login", self.hub.url, *options, HEXHUB_HUB=""))
-        await self.hub.settled(lambda: self.pending() or command.done())
+        await eventually(lambda: self.pending() or command.done())
         assert not command.done(), command.result()
         code = self.pending().user_code
         entered = await self.browser.send(f"/oauth/device?user_code={code}", "/oauth/device")

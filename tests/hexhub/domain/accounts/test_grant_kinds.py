@@ -62,7 +62,9 @@ def rows(hub, table):
 
 def concerns(hub):
     with hub.hub.store.view() as view:
-        return {each.grant.label: each.reason for each in access_review.concerns(view, hub.clock())}
+        return {
+            each.grant.label: each.reason for each in access_review.concerns(view, hub.clock.now())
+        }
 
 
 async def administer(admin, path, **body):
@@ -104,7 +106,7 @@ async def test_all_reports_list_the_same_grants(scim):
     everything = {*of_hub, 'key "deploy"'}
     assert concerns(hub).keys() == everything
     with hub.hub.store.view() as view:
-        listed = access_review.of_user(view, "olaf", hub.clock())["grants"]
+        listed = access_review.of_user(view, "olaf", hub.clock.now())["grants"]
     assert {f'{grant["kind"]} "{grant["name"]}"' for grant in listed} == everything
     mails = [row for row in rows(hub, Mail) if row.template == "member_keys_left"]
     assert [row.username for row in mails] == ["mara", "mara"]

@@ -13,7 +13,6 @@ from hexhub.domain.core import budget
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves
 from hexhub.schema import PUBLIC, Downloads, DownloadTotal, Release
-from hexhub.task_runner import TaskRunner
 from hexhub.tasks import download_totals
 from tests.hexhub.packages import package
 from tests.hexhub.row_reads import rows_read
@@ -136,14 +135,15 @@ async def test_a_republished_version_does_not_inherit_a_total(hub, mara, store):
     assert (await mara.get("/api/packages/core")).value["downloads"]["all"] == 36 + 5
 
 
-async def test_the_task_rebuilds_a_total_after_a_late_write(hub, store, monkeypatch):
-    monkeypatch.setattr(download_totals, "DEBOUNCE_S", 0)
+async def test_the_task_rebuilds_a_total_after_a_late_write(hub, store):
     today = hub.hub.now().date()
     await download_daily(store, today, 10)
-    async with TaskRunner().running([download_totals.task(store, hub.hub.now)]):
-        await hub.settled(lambda: sum(row.count for row in rows(store, DownloadTotal)) == 48)
+    async with hub.hub.tasks.running([download_totals.task(store, hub.hub.now)]):
+        await hub.run_until_idle()
+        assert sum(row.count for row in rows(store, DownloadTotal)) == 48
         await store.transact(downloads.add, {(PUBLIC, "core", "1.0.0", day(today, 5)): 1})
-        await hub.settled(lambda: sum(row.count for row in rows(store, DownloadTotal)) == 49)
+        await hub.run_until_idle()
+        assert sum(row.count for row in rows(store, DownloadTotal)) == 49
 
 
 async def test_a_move_in_batches_keeps_every_count(hub, mara, store, monkeypatch):

@@ -21,16 +21,15 @@ from hexhub.domain.publishing import releases
 from hexhub.domain.sso import group_roles
 from hexhub.errors import Invalid, MemberTooOld, NotFound, StateConflict
 from hexhub.formats import registry
-from hexhub.task_runner import TaskRunner
 from hexhub.tasks import operations
 from hexhub.tasks.projects_checks import ProjectChecks
 from hexhub.tasks.removed_objects import Eraser
-from tests.cluster.members import until
 from tests.hexhub import hubs
 from tests.hexhub.backup.test_backup import backup, bring_back
 from tests.hexhub.browser import Browser
 from tests.hexhub.orphans import orphans
 from tests.hexhub.packages import docs, package
+from tests.support.polling import eventually
 
 VERSIONS = {f"1.0.{number}" for number in range(12)}
 DAYS = [str(date(2020, 1, 1) + timedelta(days=number)) for number in range(4)]
@@ -156,23 +155,27 @@ async def test_moving_package_is_complete_and_in_exactly_one_place(scene):
 @pytest.mark.parametrize("limit", [None, "STALLED_AFTER_S", "POSTPONE_MAX_S"])
 async def test_a_scanning_task_runs_once_after_the_last_batch(scene, monkeypatch, name, limit):
     hub, pending = scene.hub.hub, []
-    monkeypatch.setattr(operations, "RETRY_S", 0.001)
-    monkeypatch.setattr(operations, "STALLED_AFTER_S", 3600)
+    hub.clock.stop()
     monkeypatch.setattr(hub.jobs.operations, "_idle", set)  # only this test runs batches
-    if limit:
-        monkeypatch.setattr(operations, limit, 0)
-    checks = ProjectChecks(hub.node, lambda: hub.lock_check, hub.now)
-    tasks = {each.name: each for each in (*checks.tasks(), Eraser(hub.store, hub.storage).task())}
+    checks = ProjectChecks(hub.node, lambda: hub.lock_check, hub.clock)
+    tasks = {
+        each.name: each
+        for each in (*checks.tasks(), Eraser(hub.store, hub.storage, clock=hub.clock).task())
+    }
 
     async def step():
         pending.append(len(scene.rows(s.PendingOperation)))
 
     task = dataclasses.replace(tasks[name], step=step, initial_delay_s=0, debounce_s=0)
     job = await scene.start(removals.remove_package, "acme", "core", "malware")
-    async with TaskRunner().running([task]):
-        while not limit and await scene.step(job):
-            pass
-        await until(lambda: pending)
+    async with hub.tasks.running([task]):
+        await hub.clock.wait_for_sleeper(operations.RETRY_S)
+        while limit != "STALLED_AFTER_S" and await scene.step(job) and not limit:
+            hub.clock.advance(operations.RETRY_S + 0.01)
+            await hub.clock.wait_for_sleeper(operations.RETRY_S)
+        assert not pending
+        hub.clock.advance(getattr(operations, limit or "RETRY_S") + 0.1)
+        await eventually(lambda: pending)
     assert pending == [1 if limit else 0]
     await scene.finish(job)
 

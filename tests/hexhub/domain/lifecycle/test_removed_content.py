@@ -12,6 +12,7 @@ from hexhub.domain.lifecycle import organization_removal, removals
 from hexhub.errors import Invalid, NotFound
 from tests.hexhub.packages import docs, package
 from tests.support.packages import docs_archive
+from tests.support.polling import eventually
 
 
 @pytest.fixture
@@ -59,7 +60,7 @@ async def test_search_database_files_lose_the_removed_text(hub, mara, tmp_path):
     await mara.publish(package("core"))
     page = docs_archive({"index.html": b"<title>Core</title><p>password hunter2hunter2</p>"})
     await mara.post("/api/packages/core/releases/1.0.0/docs", data=page)
-    await hub.settled(is_on_disk)
+    await eventually(is_on_disk)
     await operate(hub, removals.remove_package, "hexpm", "core", "leak")
     await hub.hub.search.docs.wait_until_indexed()
     assert not is_on_disk()

@@ -25,6 +25,7 @@ from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.raw import Wire, wire
 from tests.support.packages import tarball
+from tests.support.polling import eventually
 
 FILES = {"a": b"x" * 100}
 
@@ -144,7 +145,7 @@ async def test_a_blocked_address_is_answered_nothing_more(hub: TestHub, mara: Pe
 async def test_a_reader_that_dies_is_replaced(hub: TestHub, mara: Person) -> None:
     [pid], before = readers(hub).pids, readers(hub).restarts
     os.kill(pid, signal.SIGKILL)
-    await hub.settled(lambda: readers(hub).pids not in ([pid], []))
+    await eventually(lambda: readers(hub).pids not in ([pid], []))
     assert readers(hub).restarts == before + 1
     async with wire(hub.url) as connection:
         await warm(connection, "/packages/acorn")
@@ -159,7 +160,7 @@ async def test_new_readers_take_over_without_a_lost_connection(hub: TestHub, mar
         [pid], before = readers(hub).pids, readers(hub).restarts
         readers(hub).renew()
         assert await status(connection, "/packages/acorn") == 200
-        await hub.settled(lambda: readers(hub).pids not in ([pid], []))
+        await eventually(lambda: readers(hub).pids not in ([pid], []))
         assert await status(connection, "/packages/acorn") == 200
     assert (await hub.nobody.get("/packages/acorn")).status == 200
     assert readers(hub).restarts == before

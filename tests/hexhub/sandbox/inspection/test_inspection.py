@@ -8,10 +8,11 @@ from pprint import pformat
 
 import pytest
 
+from hexhub.clock import Clock
 from hexhub.errors import Malformed
 from hexhub.formats.tarball import read, read_metadata
-from hexhub.sandbox import inspection
 from hexhub.sandbox.inspection import InspectionResult, TarballInspector
+from hexhub.timings import Timings
 from tests.hexhub.formats.golden import load, read as golden
 from tests.hexhub.packages import crafted, package
 
@@ -21,8 +22,13 @@ CASES = [
 
 
 @pytest.fixture
-async def inspecting() -> AsyncIterator[TarballInspector]:
-    running = TarballInspector()
+def timings():
+    return Timings()
+
+
+@pytest.fixture
+async def inspecting(timings) -> AsyncIterator[TarballInspector]:
+    running = TarballInspector(Clock(timings))
     yield running
     await running.close()
 
@@ -62,10 +68,10 @@ async def test_what_cannot_be_told_unchanged_is_left_to_others(
 
 
 async def test_one_that_takes_too_long_does_not_stop_the_next(
-    inspecting: TarballInspector, monkeypatch: pytest.MonkeyPatch
+    inspecting: TarballInspector, timings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert isinstance(await inspecting.read(package("pine")), InspectionResult)
-    monkeypatch.setattr(inspection, "TIME_S", 0.01)
+    monkeypatch.setattr(timings, "inspection_s", 0.01)
     slow = package("oak", text="\n" * 60_000_000)
     assert await inspecting.read(slow) is None
     monkeypatch.undo()
@@ -109,7 +115,7 @@ async def test_a_process_that_cannot_start_is_left_alone_for_a_while(
 
 
 async def test_the_end_leaves_nobody_waiting() -> None:
-    running = TarballInspector()
+    running = TarballInspector(Clock())
     asking = asyncio.create_task(running.read(package("pine")))
     await asyncio.sleep(0)
     await running.close()

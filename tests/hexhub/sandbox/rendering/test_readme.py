@@ -16,6 +16,7 @@ from hexhub.sandbox.rendering import (
     readme,
 )
 from hexhub.sandbox.worker import CpuStarvation, Worker
+from hexhub.timings import Timings
 
 
 def html(text: str, path: str = "README.md") -> str:
@@ -122,8 +123,13 @@ def test_brackets_without_an_end_are_text_and_so_are_all_behind_too_many() -> No
 
 
 @pytest.fixture
-async def rendering() -> AsyncIterator[Renderer]:
-    made = Renderer()
+def timings():
+    return Timings()
+
+
+@pytest.fixture
+async def rendering(timings) -> AsyncIterator[Renderer]:
+    made = Renderer(timings)
     yield made
     await made.close()
 
@@ -134,9 +140,9 @@ EVIL = VALUES | {"max_wait_s": 0.0, "account": "evil", "text": SLOW}
 
 
 async def test_work_that_takes_too_long_is_given_up_and_the_next_is_done(
-    rendering: Renderer, monkeypatch: pytest.MonkeyPatch
+    rendering: Renderer, timings
 ) -> None:
-    monkeypatch.setattr("hexhub.sandbox.rendering.TIME_S", 0.5)
+    timings.render_s = 0.5
     for _ in range(2):
         with pytest.raises(RenderLimitExceeded, match="too long"):
             await rendering.render(("evil",), "readme", text=SLOW, **VALUES)

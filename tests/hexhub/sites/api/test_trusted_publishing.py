@@ -62,7 +62,7 @@ class Job:
         self.issuer = issuer
 
     def token(self, audience=None, **claims):
-        now = self.hub.clock().timestamp()
+        now = self.hub.clock.now().timestamp()
         return self.issuer.sign(audience or self.hub.hub.url, now=now, **(SOURCES | claims))
 
     async def exchange(self, token=None, **claims):

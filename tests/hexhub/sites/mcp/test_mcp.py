@@ -12,9 +12,10 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
-from tests.hexhub.hubs import SETTLE_S, Person, TestHub
+from tests.hexhub.hubs import Person, TestHub
 from tests.support.locks import mix_lock
 from tests.support.packages import docs_archive, tarball
+from tests.support.polling import PATIENCE_S
 
 if TYPE_CHECKING:
     from mcp import Client
@@ -87,7 +88,7 @@ async def test_how_do_i_call_the_retry_function(hub: TestHub, mara: Person, mode
     async with assistant(key, mode) as client:
         tools = (await client.list_tools()).tools
         assert {each.name for each in tools} >= {"search_docs", "read_docs", "check_lock"}
-        async with asyncio.timeout(SETTLE_S):
+        async with asyncio.timeout(PATIENCE_S):
             while "core 2.1.0" not in (found := await ask(client, "search_docs", query="retry")):
                 await hub.hub.search.docs.wait_until_indexed()
         assert "Acme.Core.retry/2 (acme/core 2.1.0, page `Acme.Core.html#retry/2`)" in found

@@ -16,6 +16,7 @@ from hexhub.sites.operator.specs import spec_of
 from hexhub.tasks.webhooks_payloads import summarize
 from tests.hexhub import grants, hubs
 from tests.hexhub.packages import docs, package
+from tests.support.polling import eventually
 
 API = "/api/admin"
 ROUTES = sorted(
@@ -226,9 +227,9 @@ async def test_deletion_between_pages_skips_no_other_item(hub, root, path, remov
     assert found == expected
 
 
-async def test_eviction_between_pages_skips_no_other_file(pair, monkeypatch):
+async def test_eviction_between_pages_skips_no_other_file(pair):
     # The list must also include files that were served but are still being stored.
-    monkeypatch.setattr("hexhub.mirror.file_cache.STORE_DELAY_S", 0.3)
+    pair.hub.timings.mirror_store_delay_s = 0.3
     root = await pair.hub.user("root", admin=True, permissions=("admin",))
     for name in ("aaa", "bbb", "ccc"):
         await pair.publish(name, "1.0.0")
@@ -252,7 +253,7 @@ async def test_read_routes_change_only_bookkeeping_tables(hub, root):
         if route.allow is READ:
             await send(root, route)
     await root.post(f"{API}/names/reserved", {"pattern": "last"})
-    await hub.settled(lambda: "ReservedName" in changed)
+    await eventually(lambda: "ReservedName" in changed)
     assert {name for name in changed if not name.startswith("Audit")} <= {"KeyUse", "ReservedName"}
 
 

@@ -81,7 +81,7 @@ async def directing(folder, **more):
         providers.providing() as acme,
         hubs.running(folder, **providers.settings(acme), **more) as hub,
     ):
-        acme.now = hub.clock
+        acme.now = hub.clock.now
         await hub.hub.store.transact(
             scim_token.replace, OPERATOR, hub.hub.secret_hash(TOKEN), hub.hub.now()
         )

@@ -35,7 +35,7 @@ async def test_a_departure_cancels_invitations_and_approvals(tmp_path, departure
         mara = await hub.user("mara")
         await hub.organization("acme", mara)
         await mara.publish(package("core"), repository="acme")
-        await store.transact(group_roles.put, OPERATOR, "leads", "acme", "admin", hub.clock())
+        await store.transact(group_roles.put, OPERATOR, "leads", "acme", "admin", hub.clock.now())
         user = await scim.add("vera", "1")
         group = await scim.group("leads", user)
         vera = await hub.key("vera", "api", "repositories")
@@ -46,7 +46,7 @@ async def test_a_departure_cancels_invitations_and_approvals(tmp_path, departure
             for sender, to in ((vera, "home@example.net"), (mara, "vera@acme.example"))
         ]
         rules = {"approvals": 2}
-        await store.transact(publishing_rules.change, OPERATOR, "acme", "", rules, hub.clock())
+        await store.transact(publishing_rules.change, OPERATOR, "acme", "", rules, hub.clock.now())
         await mara.publish(package("core", "1.1.0"), repository="acme")
         otp = {"x-hex-otp": code(hub, await second_factor(hub, "vera"))}
         await vera.post("/api/repos/acme/packages/core/releases/1.1.0/approve", {}, headers=otp)
@@ -55,7 +55,7 @@ async def test_a_departure_cancels_invitations_and_approvals(tmp_path, departure
             answers = [await each.get(TARBALL) for each in (vera, token) * 2]
             answers += [await Browser(hub).get(link.removeprefix(hub.hub.url)) for link in links]
             with store.view() as view:
-                approvals = access_review.of_user(view, "vera", hub.clock())["approvals"]
+                approvals = access_review.of_user(view, "vera", hub.clock.now())["approvals"]
             return [answer.status for answer in answers], len(approvals)
 
         assert await access() == ([200] * 6, 1)
@@ -72,7 +72,9 @@ async def test_unlinking_is_refused_until_every_member_is_upgraded(tmp_path, mon
         await scim.sign_in("vera", "1")
         monkeypatch.setattr(cluster_version, "all_members_run", lambda *_: False)
         with pytest.raises(MemberTooOld):
-            await scim.hub.hub.store.transact(identities.unlink, OPERATOR, "vera", scim.hub.clock())
+            await scim.hub.hub.store.transact(
+                identities.unlink, OPERATOR, "vera", scim.hub.clock.now()
+            )
 
 
 async def test_an_account_that_is_active_against_the_directory_is_reported(tmp_path):

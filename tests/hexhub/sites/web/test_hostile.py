@@ -166,13 +166,13 @@ async def test_a_readme_that_is_not_drawn_yet_is_shown_as_it_is_and_follows(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await publish(mara, "1.0.0", {"README.md": b"*soon*", "a.ex": b"def a"})
-    monkeypatch.setattr("hexhub.sandbox.rendering.MAX_WAIT_S", 0.0)
+    monkeypatch.setattr(hub.timings, "render_wait_s", 0.0)
     first = (await page(hub.nobody, "/packages/evil")).body.decode()
     assert "data-follows" in first
     assert "*soon*" in first
     source = "/packages/evil/1.0.0/files/a.ex"
     assert b'data-follows=".code"' in (await page(hub.nobody, source)).body
-    monkeypatch.setattr("hexhub.sandbox.rendering.MAX_WAIT_S", 60.0)
+    monkeypatch.setattr(hub.timings, "render_wait_s", 60.0)
     drawn = (await page(hub.nobody, "/packages/evil")).body.decode()
     assert "<em>soon</em>" in drawn
     assert "data-follows" not in drawn
@@ -183,7 +183,7 @@ async def test_slow_texts_are_shown_as_they_are(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Markdown, highlighting and comparing that would take minutes."""
-    monkeypatch.setattr("hexhub.sandbox.rendering.TIME_S", 0.5)
+    monkeypatch.setattr(hub.timings, "render_s", 0.5)
     slow = "x" + " " * 200_000 + "end of it"
     lines = "\n".join(f"{number % 7}" for number in range(9_000))
     files = {"README.md": b"![" * 80_000 + b"end of it", "slow.md": slow.encode()}

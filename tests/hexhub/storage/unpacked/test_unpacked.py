@@ -15,6 +15,7 @@ from hexhub.storage.damage import Damaged
 from hexhub.storage.unpacked import File, Pack, archives
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import docs_archive, tarball
+from tests.support.polling import eventually
 
 GOLDEN = Path(__file__).parents[3] / "golden"
 
@@ -163,7 +164,7 @@ async def test_a_package_of_many_files_is_unpacked_when_it_is_published(
     await mara.publish(tarball("few", "1.0.0", {f"f{number}": b"" for number in range(3)}))
     await mara.publish(tarball("many", "1.0.0", {f"f{number}": b"" for number in range(4)}))
     packs = hub.folder / "data/unpacked/package"
-    await hub.settled(lambda: len(list(packs.glob("*.pack"))) == 1)
+    await eventually(lambda: len(list(packs.glob("*.pack"))) == 1)
 
 
 async def test_an_archive_that_is_not_stored_is_reported_as_damage(hub: TestHub) -> None:

@@ -131,11 +131,6 @@ async def test_numbers_move_as_events(root: Browser) -> None:
     assert counted == sorted(counted)
 
 
-@pytest.fixture(autouse=True)
-def _fast(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("hexhub.sites.web.admin.overview.TICK_S", 0.01)
-
-
 async def test_an_account_is_made_and_its_link_sets_a_password(hub: TestHub, root: Browser) -> None:
     made = await root.send(
         "/admin/users", "/admin/users/new", username="tomas", email="tomas@example.org"

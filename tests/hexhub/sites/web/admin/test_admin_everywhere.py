@@ -18,8 +18,10 @@ from hexhub.domain.operations import jobs
 from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub.browser import Browser
-from tests.hexhub.hubs import SIGNING_KEY, Clock, TestHub, quiet_log
+from tests.hexhub.hubs import SIGNING_KEY, TestHub, quiet_log
 from tests.ports import free_ports
+from tests.support.clock import ManualClock
+from tests.support.polling import eventually
 
 PASSWORD = "a good password"
 FORMED_S = 30.0
@@ -43,8 +45,9 @@ async def _node(folder: Path, name: str, nodes: str) -> AsyncIterator[TestHub]:
         "UPSTREAM_RETRY_ATTEMPTS": "0",
         "HEXHUB_BACKUP_DIR": str(folder / name / "backups"),
     }
-    loaded, clock, faults = config.load(environ, checkout=folder / name), Clock(), list[str]()
-    async with app.open_hub(loaded, now=clock, linked=True) as hub:
+    loaded, clock, faults = config.load(environ, checkout=folder / name), ManualClock(), list[str]()
+    clock.timings.last_flush_s = 0.1  # the second node to stop has no quorum
+    async with app.open_hub(loaded, clock=clock, linked=True) as hub:
         hub.auth.passwords._hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
         runner = ServerRunner(app.public_site(loaded, hub, Metrics(), quiet_log(faults)))
         await runner.setup()
@@ -64,10 +67,7 @@ async def two(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[B
     folder = tmp_path_factory.mktemp("two")
     ports = free_ports(2)
     nodes = ",".join(f"{name}@127.0.0.1:{port}" for name, port in zip("ab", ports, strict=True))
-    patched = pytest.MonkeyPatch()
-    patched.setattr(app, "LAST_FLUSH_S", 0.1)  # the second one to go has no majority to tell
     async with AsyncExitStack() as stack:
-        stack.callback(patched.undo)
         opening = [stack.enter_async_context(_node(folder, name, nodes)) for name in "ab"]
         async with asyncio.timeout(FORMED_S):
             first, second = await asyncio.gather(*opening)
@@ -111,7 +111,7 @@ async def test_any_node_tells_how_far_work_at_another_is(two: tuple[Browser, Bro
             found = jobs.newest(view)
         return bool(found) and found[0].state != "running"
 
-    await there.hub.settled(ended)
+    await eventually(ended)
     page = (await there.get(sent.location)).text
     assert "badge good" in page
     assert "<dd>a</dd>" in page  # the node that made it

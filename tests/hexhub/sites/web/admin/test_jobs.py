@@ -25,6 +25,7 @@ from tests.hexhub import hubs, mirrors
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.mirrors import Pair
 from tests.support.packages import tarball
+from tests.support.polling import eventually
 
 PASSWORD = "a good password"
 
@@ -56,7 +57,7 @@ class Place:
             with self.hub.store.view() as view:
                 return bool(jobs.find(view, id).state != "running")
 
-        await self.pair.hub.settled(ended)
+        await eventually(ended)
         return await self.root.get(page.address)
 
     def audited(self, action: str) -> list[AuditRecord]:
@@ -93,7 +94,7 @@ async def _three_kept(place: Place) -> None:
     for name in ("elm", "fir", "oak"):
         assert (await place.pair.get(f"/tarballs/{name}-1.0.0.tar")).status == 200
     # Answered from memory while the bytes are on their way to the disk, and the rows after them.
-    await place.pair.hub.settled(lambda: place.hub.mirror.mirrored.under_way == 0)
+    await eventually(lambda: place.hub.mirror.mirrored.under_way == 0)
     await place.hub.mirror.copies.flush()
 
 
@@ -274,7 +275,7 @@ async def test_work_tells_how_far_it_is_and_can_be_stopped(place: Place) -> None
         with place.hub.store.view() as view:
             return bool(jobs.find(view, id).done == 3)
 
-    await place.pair.hub.settled(told)
+    await eventually(told)
     page = await place.root.get(f"/admin/jobs/{id}")
     assert "3 of 10 packages" in page.text
     assert "three are done" in page.text

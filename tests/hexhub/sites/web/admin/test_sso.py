@@ -25,7 +25,7 @@ async def acme():
 @pytest.fixture
 async def hub(tmp_path, acme):
     async with hubs.running(tmp_path, **providers.settings(acme)) as running:
-        acme.now = running.clock
+        acme.now = running.clock.now
         await running.organization("acme", await running.user("boss"))
         yield running
         assert not running.faults, running.faults[0]
@@ -116,7 +116,7 @@ async def test_a_test_says_that_the_groups_are_missing(tmp_path, acme, missing, 
     del acme.person["groups"]
     settings = providers.settings(acme) | {"hexhub_oidc_missing_groups": missing}
     async with hubs.running(tmp_path, **settings) as hub:
-        acme.now = hub.clock
+        acme.now = hub.clock.now
         await hub.user("root", password=PASSWORD, admin=True)
         browser = Browser(hub)
         await browser.sign_in("root", PASSWORD)

@@ -74,7 +74,7 @@ async def test_no_form_fails_on_an_invalid_value(tmp_path, upstream_keys):
         hub, failures = pair.hub, []
         admin = await hub.user("ada", password=PASSWORD)
         await hub.user("tomas")
-        await hub.hub.store.transact(users.set_admin, OPERATOR, "ada", True, hub.clock())
+        await hub.hub.store.transact(users.set_admin, OPERATOR, "ada", True, hub.clock.now())
         await hub.organization("acme", admin)
         package = tarball("acorn", "1.0.0", {"a": b"x"})
         await admin.request("POST", "/api/repos/acme/publish", data=package)

@@ -8,6 +8,7 @@ from hexhub.schema import Delivery, Hook
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.tasks.test_webhooks_sender import sending
+from tests.support.polling import eventually
 from tests.support.receiver import receiver
 
 PASSWORD = "correct horse battery"
@@ -73,7 +74,7 @@ async def test_the_answer_is_shown_as_text_and_an_event_sent_again(
             with hub.hub.store.view() as view:
                 return next((each for each in view.scan(Delivery) if each.attempts), None)
 
-        await hub.settled(lambda: tried() is not None)
+        await eventually(lambda: tried() is not None)
         page = (await browser.get(one)).text
         assert "&lt;script&gt;alert(1)" in page
         assert "<script>alert" not in page

@@ -18,6 +18,7 @@ from hexhub.domain.rules import release_rules, upstream_names
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.formats import osv
 from hexhub.mirror import upstream_rows
+from hexhub.sites.web.packages import cached_packages
 from tests.hexhub.browser import Browser
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.registry import registry_package
@@ -158,14 +159,14 @@ async def test_releases_are_evaluated_once_and_only_where_needed(hub, member, mo
     assert "0.9.0 cannot be installed." in text(await browser.get(f"{CORE}/0.9.0"))
 
 
-async def test_a_blocked_upstream_release_is_excluded_from_the_requirement(pair, monkeypatch):
-    monkeypatch.setattr("hexhub.sites.web.packages.cached_packages.TTL_S", 0)
+async def test_a_blocked_upstream_release_is_excluded_from_the_requirement(pair):
     for version in ("1.0.0", "1.1.0", "1.2.0", "1.3.0-rc.1", "2.0.0"):
         await pair.publish("acorn", version)
     _, browser = await signed_in(pair.hub, "reader")
     assert (await pair.get("/tarballs/acorn-2.0.0.tar")).status == 200
     await pair.hub.hub.mirror.copies.wait_until_stored("tarballs/acorn-2.0.0.tar")
     await pair.hub.hub.mirror.copies.flush()
+    pair.hub.clock.advance(cached_packages.TTL_S)
     rule = await add_rule(pair.hub, "deny acorn > 1.0.0")
     for path in ("/", "/packages", "/packages?search=acorn"):
         assert re.search(r"acorn 2\.0\.0 (from \S+ )?blocked", text(await browser.get(path))), path

@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-import pytest
-
-from hexhub.sites.web.packages import cached_packages
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
 
 
-async def test_home_and_lists_show_what_the_upstream_has(
-    pair: Pair, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(cached_packages, "TTL_S", 0.0)
+async def test_home_and_lists_show_what_the_upstream_has(pair: Pair) -> None:
     for name in ("pine", "pinecone", "oak"):
         await pair.publish(name, "1.0.0")
     assert (await pair.hub.nobody.get("/tarballs/pine-1.0.0.tar")).status == 200

@@ -30,7 +30,7 @@ async def hub(tmp_path, acme):
         "smtp_url": "smtp://127.0.0.1:1",
     }
     async with hubs.running(tmp_path, **settings) as running:
-        acme.now = running.clock
+        acme.now = running.clock.now
         yield running
         assert not running.faults, running.faults[0]
 

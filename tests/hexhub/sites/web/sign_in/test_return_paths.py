@@ -31,7 +31,7 @@ async def hub(tmp_path, sso):
     # No email is delivered: this hub runs no background tasks.
     settings = {"registration": "open", "smtp_url": "smtp://127.0.0.1:1"} | provider.settings(sso)
     async with hubs.running(tmp_path, **settings) as running:
-        sso.now = running.clock
+        sso.now = running.clock.now
         mara = await running.user("mara", password=PASSWORD)
         await running.organization("acme", mara)
         await mara.publish(tarball("ledger", "1.0.0", {"README.md": b"x"}), repository="acme")

@@ -30,7 +30,7 @@ async def acme():
 @pytest.fixture
 async def hub(tmp_path, acme):
     async with hubs.running(tmp_path, **providers.settings(acme)) as running:
-        acme.now = running.clock
+        acme.now = running.clock.now
         yield running
         assert not running.faults, running.faults[0]
 
@@ -137,7 +137,7 @@ async def test_what_matters_asks_the_provider_again(hub, acme, browser):
     assert "Password for mara" not in page.text
     again = "/login/sso?again&return=/dashboard/delete"
     # One that does not ask proves nothing, nor does somebody else.
-    acme.override = {"auth_time": int(hub.clock().timestamp()) - 3600}
+    acme.override = {"auth_time": int(hub.clock.now().timestamp()) - 3600}
     page = await visit(browser, acme, again)
     assert page.status == 401
     assert "did not ask you to reauthenticate" in page.text
@@ -303,7 +303,7 @@ async def test_troubles_are_said_in_a_sentence_and_logged_without_secrets(hub, a
 
 async def test_clocks_that_differ_are_named(hub, acme, browser):
     """The provider's answers tell its time: here that of this machine, which the hub has left behind."""
-    acme.now = lambda: hub.clock() - hub.clock.ahead
+    acme.now = lambda: hub.clock.now() - hub.clock.ahead
     for minutes, sides in ((10, "behind"), (-10, "ahead of")):
         hub.clock.ahead = timedelta(minutes=minutes)
         with structlog.testing.capture_logs() as lines:

@@ -24,7 +24,7 @@ async def acme():
 async def hub(tmp_path, acme):
     settings = providers.settings(acme) | {"hexhub_oidc_required_group": "staff"}
     async with hubs.running(tmp_path, **settings) as running:
-        acme.now = running.clock
+        acme.now = running.clock.now
         yield running
         assert not running.faults, running.faults[0]
 
@@ -53,7 +53,7 @@ async def wrong_nonce(hub, acme):
 
 
 async def clock_off(hub, acme):
-    acme.now = lambda: hub.clock() - timedelta(minutes=10)
+    acme.now = lambda: hub.clock.now() - timedelta(minutes=10)
     return await visit(hub, acme)
 
 

@@ -34,7 +34,7 @@ async def acme():
 async def hub(tmp_path, acme, request):
     settings = providers.settings(acme) | getattr(request, "param", {})
     async with hubs.running(tmp_path, **settings) as running:
-        acme.now = running.clock
+        acme.now = running.clock.now
         await running.user("root", password=PASSWORD, admin=True)
         await running.organization("acme", await running.user("boss"))
         await given(running, "developers", "acme", "write")

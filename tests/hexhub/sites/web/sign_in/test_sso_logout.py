@@ -24,7 +24,7 @@ async def acme():
 @pytest.fixture
 async def hub(tmp_path, acme):
     async with hubs.running(tmp_path, **providers.settings(acme)) as running:
-        acme.now = running.clock
+        acme.now = running.clock.now
         yield running
         assert not running.faults, running.faults[0]
 

@@ -1,0 +1,82 @@
+"""The timings of a hub that concern real I/O: other processes, members, threads and services.
+
+Advancing a clock cannot replace these waits, so tests set other values. A schedule or an expiry
+time needs no entry: it is a constant beside its code, measured with `hexhub.clock`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(kw_only=True, slots=True)
+class Timings:
+    """All values are in seconds."""
+
+    # Tables
+    scan_settle_s: float = 1.0
+    """Much longer than the time between a change becoming visible and its notification."""
+    last_flush_s: float = 3.0
+    """The timeout for writing usage counters at shutdown. The last node to stop has no quorum."""
+
+    # Sandbox
+    inspection_s: float = 0.25
+    """The CPU time limit per batch, so that a slow tarball does not delay later ones."""
+    render_s: float = 4.0
+    """The CPU time limit per rendering task."""
+    render_wait_s: float = 1.0
+    """How long a page waits for rendering before it shows the source text."""
+    diff_s: float = 2.5
+    """The time limit for diffing a page. Remaining files can be opened individually."""
+    diff_highlight_s: float = 1.0
+    """How long a page waits for highlighting. Unfinished files are plain until the next request."""
+
+    # Mirror
+    slow_upstream_min_s: float = 0.5
+    """A faster response never counts as slow, whatever UPSTREAM_WAIT is."""
+    mirror_store_delay_s: float = 0.01
+    """The pause before storing a downloaded file, in which pending responses are sent."""
+    reused_stream_s: float = 1.0
+    """An idle stream to a replaced host hangs. After this time, the request is repeated on a new
+    stream, where it joins the member's running fetch."""
+    lock_check_s: float = 40.0
+    """The time for all upstream requests of one check; below a load balancer's usual timeout."""
+
+    # Other services
+    webhook_s: float = 10.0
+    s3_connect_s: float = 3.0
+    s3_retry_s: float = 0.2
+    """The base of the exponential backoff for an interrupted download."""
+    s3_probe_s: float = 2.0
+    s3_outage_wait_s: float = 4.0
+    """During an outage, a load balancer can try three nodes within the 15 s that Hex waits."""
+    backup_listing_s: float = 4.0
+    """Below the read timeouts of the generated proxy configurations, which would blame the node."""
+
+    # Objects on other members
+    object_fetch_wait_s: float = 7.0
+    """How long a read waits for an object to be fetched from a member."""
+    reachability_wait_s: float = 2.0
+    """How long a health check waits for the voters to connect back."""
+    backlog_query_s: float = 3.0
+    backfill_retry_s: float = 2.0
+    backfill_retry_max_s: float = 60.0
+    copy_no_response_s: float = 10.0
+    """A membership change fails if a required member is silent for this long."""
+    copy_stall_s: float = 120.0
+    """A membership change fails if no object is copied for this long."""
+    sharing_interval_s: float = 2.0
+    sharing_retry_s: float = 10.0
+    """The interval between tests of an unverified member. A starting member initiates one."""
+    migration_interval_s: float = 2.0
+    migration_poll_s: float = 1.0
+    probation_s: float = 25.0
+    """The time for the original of a copied hub to object: 2.5 of its ownership checks."""
+
+    # Administration
+    inline_read_s: float = 2.0
+    """A slower remote read becomes a job. Below the generated proxies' shortest read timeout."""
+    job_result_wait_s: float = 1.0
+    backup_keepalive_s: float = 20.0
+    """The longest silence in a backup download, so that a proxy does not time out."""
+    live_metrics_interval_s: float = 2.0
