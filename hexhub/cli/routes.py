@@ -23,12 +23,11 @@ def routes(as_json: bool) -> None:
 
 
 def _discover_routes() -> list[dict[str, str]]:
-    from hexhub.metrics.page import Metrics
     from hexhub.node import app
 
     value = [
         {"method": route.method, "path": route.pattern or "/", "permission": route.allow.name}
-        for route in app.router(Metrics()).routes
+        for route in app.router().routes
     ]
     file = _file()
     try:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from hexhub.http.response_cache.terms import CacheTerms
     from hexhub.http.routes import Route
     from hexhub.hub import Hub
+    from hexhub.metrics.page import Metrics
 
 
 @dataclass(slots=True)
@@ -31,6 +32,7 @@ class Call:
 
     request: BaseRequest
     hub: Hub
+    metrics: Metrics
     now: datetime
     route: Route
     path: Mapping[str, str]

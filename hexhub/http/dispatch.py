@@ -99,6 +99,7 @@ class Dispatcher:
         call = Call(
             request=request,
             hub=self._hub,
+            metrics=self._metrics,
             now=self._hub.now(),
             route=NO_ROUTE,
             path={},

@@ -33,13 +33,13 @@ def _mount(folder: Path, mounts: Path) -> tuple[Path | None, str]:
     except OSError:
         return None, ""
     found: tuple[Path | None, str] = (None, "")
-    depth = -1
+    depth, parents = -1, {str(each) for each in (place, *place.parents)}
     for line in lines:
         # See proc(5) for the fields. A later mount shadows an earlier one at the same path.
         before, _, after = line.partition(" - ")
-        point = Path(_unescaped(before.split()[4]))
-        if place.is_relative_to(point) and len(point.parts) >= depth:
-            found, depth = (point, after.split()[0]), len(point.parts)
+        point = _unescaped(before.split()[4])
+        if point in parents and len(point) >= depth:
+            found, depth = (Path(point), after.split()[0]), len(point)
     return found
 
 

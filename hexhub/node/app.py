@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 
 import structlog
 
@@ -110,13 +110,13 @@ FORMED_EVERY_S = 0.2
 UNPACKING_THREADS = 2
 
 
-def router(metrics: Metrics, docs_host: str | None = None) -> Router:
-    """Build the public router. With `docs_host`, documentation is served on that host."""
+@cache
+def router(docs_host: str | None = None) -> Router:
+    """The public router, which holds no state. With `docs_host`, documentation is served on that host."""
     site = Router(
         [
             *ops.routes.under(""),
-            *ops.metrics_routes(metrics).under(""),
-            *web.routes(metrics),
+            *web.routes(),
             *hexdocs.routes(web.authenticate_session),
             *mcp.routes(),
             *api.routes(),
@@ -485,9 +485,9 @@ def public_site(
     config: Config, hub: Hub, metrics: Metrics, log: Log, *, use_cache: bool = True
 ) -> HttpServer:
     """Build the public HTTP server. `use_cache` enables the response cache."""
-    routes = router(metrics, config.docs_host)
+    routes = router(config.docs_host)
     if use_cache:
-        cache = CacheLookup(
+        lookup = CacheLookup(
             ResponseCache(hub.topics.counters),
             CurrentAddressFilter(hub.limits, hub.topics.counters),
             metrics.tallies,
@@ -498,7 +498,7 @@ def public_site(
             is_tracing=tracing.is_recording,
             now=hub.clock.timestamp,
         )
-        server = HttpServer(Dispatcher(hub, routes, metrics, log, cache), cache)
+        server = HttpServer(Dispatcher(hub, routes, metrics, log, lookup), lookup)
     else:
         server = HttpServer(Dispatcher(hub, routes, metrics, log))
     metrics.node.listening = server

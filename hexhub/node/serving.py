@@ -29,7 +29,6 @@ from hexhub.http.readers.messages import ReaderSettings
 from hexhub.http.readers.supervisor import Readers
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.address_rules import CurrentAddressFilter
-from hexhub.http.routes import Router
 from hexhub.http.server import HttpServer
 from hexhub.http.tls import Certificates
 from hexhub.hub import Hub
@@ -196,7 +195,7 @@ async def _serve_hub(frontend: Frontend, stop: asyncio.Event) -> None:
         await stack.enter_async_context(saved_lists(hub, config.data_dir))
         stack.push_async_callback(frontend.metrics.node.close)
         public = public_site(config, hub, frontend.metrics, log)
-        routes = Router(operator_site.routes())
+        routes = operator_site.router()
         operator = HttpServer(Dispatcher(hub, routes, frontend.metrics, log, trusted=True))
         readers = create_readers(frontend, hub, public)
         await stack.enter_async_context(_listening(frontend, public, operator, readers))

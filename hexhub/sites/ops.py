@@ -14,7 +14,7 @@ from hexhub.formats.admin_requests import NODE_HEADER
 from hexhub.http import auth, forwarding, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
-from hexhub.metrics.page import CONTENT_TYPE, Metrics
+from hexhub.metrics.page import CONTENT_TYPE
 from hexhub.sites.shared import admin_networks, cluster_members, cluster_requests, health_checks
 
 ANYONE = Access("anyone")
@@ -171,21 +171,14 @@ def _is_local_request(call: Call) -> bool:
     return all(each is not None and each.is_loopback for each in addresses) and not unnamed_proxy
 
 
-def metrics_routes(metrics: Metrics) -> Routes:
-    """Build the `/metrics` route."""
-    found = Routes(_ops)
-
-    @found.get("/metrics", allow=ANYONE)
-    async def show(call: Call) -> StreamResponse:
-        """Return Prometheus metrics. Those about private packages require an administrator."""
-        insider = await _is_scraper(call)
-        _require_scraper(call, insider=insider)
-        metrics.node.hub = call.hub
-        metrics.mirror.mirror = call.hub.mirror
-        metrics.mirror.named = call.hub.upstreams
-        await metrics.collect()
-        return Response(
-            body=metrics.render(everything=insider), headers={"Content-Type": CONTENT_TYPE}
-        )
-
-    return found
+@routes.get("/metrics", allow=ANYONE)
+async def show_metrics(call: Call) -> StreamResponse:
+    """Return Prometheus metrics. Those about private packages require an administrator."""
+    insider = await _is_scraper(call)
+    _require_scraper(call, insider=insider)
+    metrics = call.metrics
+    metrics.node.hub = call.hub
+    metrics.mirror.mirror = call.hub.mirror
+    metrics.mirror.named = call.hub.upstreams
+    await metrics.collect()
+    return Response(body=metrics.render(everything=insider), headers={"Content-Type": CONTENT_TYPE})

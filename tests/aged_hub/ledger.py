@@ -13,7 +13,6 @@ from cluster import Transaction
 from hexhub.cli import targets
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.routes import Route
-from hexhub.metrics.page import Metrics
 from hexhub.node import app
 
 SIZE_MAX = Transaction.SIZE_MAX // 2
@@ -31,7 +30,7 @@ def name_of(route: Route) -> str:
 
 def required_routes() -> set[str]:
     """Every route of the route table whose method can change data."""
-    return {name_of(route) for route in app.router(Metrics()).routes if route.method != "GET"}
+    return {name_of(route) for route in app.router().routes if route.method != "GET"}
 
 
 def required_commands() -> set[str]:

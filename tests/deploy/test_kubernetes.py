@@ -15,7 +15,6 @@ import yaml
 
 from hexhub.config import check_listening, describe, load
 from hexhub.formats import mail_server
-from hexhub.metrics.page import Metrics
 from hexhub.node import app, components, serving
 from tests.programs import require
 
@@ -118,7 +117,7 @@ def test_volumes_ports_and_claims_are_declared() -> None:
 
 def test_probes_request_existing_routes() -> None:
     (container,) = pod()["containers"]
-    there = {route.pattern for route in app.router(Metrics()).routes}
+    there = {route.pattern for route in app.router().routes}
     asked = {
         container[probe]["httpGet"]["path"]
         for probe in ("startupProbe", "livenessProbe", "readinessProbe")

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache
 
-from hexhub.http.routes import Route
+from hexhub.http.routes import Route, Router
 from hexhub.sites.operator import (
     access_review,
     accounts,
@@ -92,6 +93,12 @@ def routes() -> Iterator[Route]:
     """Yield all control socket routes."""
     for subject in SUBJECTS:
         yield from subject.routes.under("")
+
+
+@cache
+def router() -> Router:
+    """The router of the control socket."""
+    return Router(routes())
 
 
 def remote_routes() -> Iterator[Route]:

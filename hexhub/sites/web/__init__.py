@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hexhub.http.routes import Route
-from hexhub.metrics.page import Metrics
 from hexhub.sites.web import admin
 from hexhub.sites.web.browse import (
     badges,
@@ -88,13 +87,13 @@ PAGES = (
 )
 
 
-def routes(metrics: Metrics) -> Iterator[Route]:
+def routes() -> Iterator[Route]:
     """Yield the web routes. Paths shared with the registry or API match only for browsers."""
     for each in (package_list, package, profiles, organization):
         yield from each.contested.under("", when=pages.wants_page)
     for page in PAGES:
         yield from page.routes.under("")
-    yield from admin.routes(metrics)
+    yield from admin.routes()
     yield from passwords.reset_routes.under("")
     yield from notifications.link_routes.under("")
     yield Route(

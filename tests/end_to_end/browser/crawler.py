@@ -19,12 +19,11 @@ from urllib.parse import parse_qsl, urljoin, urlsplit
 from playwright.sync_api import Error, Page
 
 from hexhub.http.routes import Router
-from hexhub.metrics.page import Metrics
 from hexhub.sites import web
 from tests.end_to_end.browser.roles_hub import RolesHub
 from tests.end_to_end.browser.tabs import BackgroundTab, RenderedTab, Shown
 
-ROUTER = Router(web.routes(Metrics()))
+ROUTER = Router(web.routes())
 CATCH_ALL = "/{path*}"
 HTML = {"Accept": "text/html", "Sec-Fetch-Dest": "document"}
 SSO = "/login/sso"

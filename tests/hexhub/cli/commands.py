@@ -20,7 +20,6 @@ from hexhub import cli
 from hexhub.cli import targets
 from hexhub.cli.commands import COMMAND_MODULES
 from hexhub.http.dispatch import Dispatcher
-from hexhub.http.routes import Router
 from hexhub.http.server import HttpServer
 from hexhub.local import control_socket
 from hexhub.metrics.page import Metrics
@@ -118,7 +117,7 @@ async def operated(folder: Path, **settings: Any) -> AsyncIterator[Node]:
     async with hubs.running(folder, **settings) as hub:
         data_dir = Path(settings.get("data_dir", folder / "data"))
         log = quiet_log(hub.faults)
-        server = HttpServer(Dispatcher(hub.hub, Router(operator.routes()), Metrics(), log))
+        server = HttpServer(Dispatcher(hub.hub, operator.router(), Metrics(), log))
         runner = ServerRunner(server)
         await runner.setup()
         with control_socket.short_path(data_dir, fresh=True) as path:

@@ -9,7 +9,6 @@ import pytest
 
 from cluster import Node, NoLeader
 from hexhub.http import stale_permissions
-from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
@@ -28,7 +27,7 @@ UNKNOWN = "0123456789abcdef" * 2
 
 
 def test_no_page_about_accounts_and_rights_goes_by_old_ones() -> None:
-    routes = [route for route in app.router(Metrics()).routes if route.method == "GET"]
+    routes = [route for route in app.router().routes if route.method == "GET"]
     read = {
         route.pattern: route.allow.name
         for route in routes

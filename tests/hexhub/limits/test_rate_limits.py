@@ -10,7 +10,6 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import networks
-from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Answer, Person, TestHub
@@ -92,7 +91,7 @@ async def test_a_group_of_routes_has_a_count_of_its_own(tmp_path: Path) -> None:
 def test_every_route_of_the_api_is_in_a_group_that_fits() -> None:
     groups = {
         f"{route.method} {route.pattern}": route.group
-        for route in app.router(Metrics()).routes
+        for route in app.router().routes
         if route.pattern.startswith("/api/")
     }
 

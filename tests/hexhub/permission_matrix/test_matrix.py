@@ -16,7 +16,6 @@ from aiohttp import ClientSession, DummyCookieJar
 
 from hexhub.http.routes import Route
 from hexhub.local import control_socket
-from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.permission_matrix import admin_routes, routes
@@ -90,7 +89,7 @@ def _shape(route: Route) -> str:
 def _asked() -> Iterator[Asked]:
     """Every route with what is expected of it; KeyError for one of which nothing is."""
     seen = set()
-    everything = app.router(Metrics()).routes
+    everything = app.router().routes
     sites = defaultdict(set)
     for route in everything:
         sites[route.method, _shape(route)].add(_table(route)[0])
@@ -123,10 +122,10 @@ async def test_every_route_says_who_may_call_it_and_is_expected() -> None:
         )
         for name in table
     }
-    there = {_table(route)[:2] for route in app.router(Metrics()).routes}
+    there = {_table(route)[:2] for route in app.router().routes}
     assert there - expected == set(), "routes of which the matrix does not know who may call them"
     assert expected - there == set(), "expectations of routes that are no more"
-    assert all(route.allow.name for route in app.router(Metrics()).routes)
+    assert all(route.allow.name for route in app.router().routes)
 
 
 @asynccontextmanager

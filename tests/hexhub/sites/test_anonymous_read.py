@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from hexhub.http.routes import Route
-from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub import hubs
 from tests.hexhub.hubs import ERLANG, Answer, Person, TestHub
@@ -121,7 +120,7 @@ async def test_nobody_learns_what_the_mode_does_not_show(closed_hub: TestHub, mo
     if mode != "true":
         hidden += _secrets(PUBLIC_PACKAGE)
     leaks = []
-    for route in app.router(Metrics()).routes:
+    for route in app.router().routes:
         if route.method != "GET":
             continue
         for path in _paths(route):
@@ -135,7 +134,7 @@ async def test_nobody_learns_what_the_mode_does_not_show(closed_hub: TestHub, mo
 @pytest.mark.parametrize("mode", ["mirror", "false"])
 async def test_everything_that_is_not_open_is_refused(closed_hub: TestHub, mode: str) -> None:
     answered = []
-    for route in app.router(Metrics()).routes:
+    for route in app.router().routes:
         # With `mirror` pages are there, for the upstream's packages; that ours are not on them is
         # for the test above.
         page = mode == "mirror" and (
@@ -164,7 +163,7 @@ def _is_refused(route: Route, answer: Answer) -> bool:
 async def test_nobody_changes_anything(closed_hub: TestHub, mode: str) -> None:
     """Also where all may read. What makes sign-ins and mails for a person is for that."""
     before = closed_hub.hub.store.applied, closed_hub.traces()
-    for route in app.router(Metrics()).routes:
+    for route in app.router().routes:
         if route.method == "GET" or OPEN.fullmatch(route.pattern):
             continue
         for path in _paths(route):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hexhub.http.routes import Route
-from hexhub.metrics.page import Metrics
 from hexhub.sites.web.admin import (
     accounts,
     backups,
@@ -22,20 +21,19 @@ from hexhub.sites.web.admin import (
     sso,
     storage,
     upstream,
-    usage,
     user_access,
     vendors,
     webhooks,
 )
 
 
-def routes(metrics: Metrics) -> Iterator[Route]:
-    """Yield all administration routes. `metrics` feeds the overview page."""
-    used = usage.Usage()
-    yield from overview.routes(metrics, used).under("/admin")
-    for summed in (repositories, storage, backups):
-        yield from summed.routes(used).under("/admin")
+def routes() -> Iterator[Route]:
+    """Yield all administration routes."""
     for subject in (
+        overview,
+        repositories,
+        storage,
+        backups,
         accounts,
         webhooks,
         sso,

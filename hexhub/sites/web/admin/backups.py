@@ -29,87 +29,87 @@ COMPRESSION_RATIO = 3
 """The rough compression ratio of tables in a backup; used for the progress bar only."""
 
 
-def routes(used: usage.Usage) -> Routes:
-    """Build the backup routes. `used` provides the size estimate for the progress bar."""
-    found = Routes(pipeline.administration)
+routes = Routes(pipeline.administration)
 
-    @found.get("/backups", allow=pipeline.READ_ACCESS)
-    async def show(call: Call) -> StreamResponse:
-        """List this node's backups, newest first, and the latest result on each node."""
-        hub, schedule = call.hub, call.hub.backups
-        files, problem = [], None
-        try:
-            async with asyncio.timeout(hub.timings.backup_listing_s):
-                files = await schedule.entries() if schedule else []
-                if schedule:
-                    problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
-        except TimeoutError:
-            problem = "the backup destination did not respond in time"
-        except (HubError, OSError) as error:
-            problem = describe(error)
-        with hub.store.view() as view:
-            outcomes = sorted(backups.outcomes(view).items())
-        status = hub.node.status()
-        return pipeline.page(
-            "backups.html",
-            schedule=schedule,
-            minutes=int(schedule.every.total_seconds() // 60) if schedule else 0,
-            files=files[::-1][: LISTED_MAX if schedule and schedule.incremental else None],
-            total=len(files),
-            problem=problem,
-            outcomes=outcomes,
-            node=status.node,
-            leader=status.leader,
-            several=len(status.members) > 1,
-        )
 
-    @found.post("/backups/new", allow=pipeline.WRITE_ACCESS)
-    async def create(call: Call) -> StreamResponse:
-        """Create a backup now, in the background."""
-        hub, schedule = call.hub, _schedule(call)
-        expected = 0
-        if isinstance(schedule, DirectorySchedule):
-            expected = (await usage.measure_disk(hub))["snapshot"] // COMPRESSION_RATIO
-            expected += 0 if schedule.tables_only else (await used.sums(hub)).size
-        id = await hub.jobs.begin(
-            call.origin,
-            "backup.create",
-            hub.node.settings.name,
-            backup_job(hub, schedule),
-            total=expected or None,
-            unit="bytes",
-        )
-        return jobs.redirect_to_job(id)
+@routes.get("/backups", allow=pipeline.READ_ACCESS)
+async def show(call: Call) -> StreamResponse:
+    """List this node's backups, newest first, and the latest result on each node."""
+    hub, schedule = call.hub, call.hub.backups
+    files, problem = [], None
+    try:
+        async with asyncio.timeout(hub.timings.backup_listing_s):
+            files = await schedule.entries() if schedule else []
+            if schedule:
+                problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
+    except TimeoutError:
+        problem = "the backup destination did not respond in time"
+    except (HubError, OSError) as error:
+        problem = describe(error)
+    with hub.store.view() as view:
+        outcomes = sorted(backups.outcomes(view).items())
+    status = hub.node.status()
+    return pipeline.page(
+        "backups.html",
+        schedule=schedule,
+        minutes=int(schedule.every.total_seconds() // 60) if schedule else 0,
+        files=files[::-1][: LISTED_MAX if schedule and schedule.incremental else None],
+        total=len(files),
+        problem=problem,
+        outcomes=outcomes,
+        node=status.node,
+        leader=status.leader,
+        several=len(status.members) > 1,
+    )
 
-    @found.post("/backups/verify", allow=pipeline.WRITE_ACCESS)
-    async def verify(call: Call) -> StreamResponse:
-        """Verify every hash in a backup, in the background."""
-        schedule, name = _schedule(call), form_text(call, "file")
-        if all(entry.name != name for entry in await schedule.entries()):
-            raise NotFound("Backup not found on this node.")
-        id = await call.hub.jobs.begin(
-            call.origin, "backup.verify", name, verification_job(schedule, name), unit="bytes"
-        )
-        return jobs.redirect_to_job(id)
 
-    @found.post("/backups/download", allow=pipeline.WRITE_ACCESS)
-    async def download(call: Call) -> StreamResponse:
-        """Send the file. It contains everything, so the audit log records the download."""
-        schedule = _schedule(call)
-        if not isinstance(schedule, DirectorySchedule):
-            raise NotFound("Backups in S3 cannot be downloaded. Run `hexhub backup create`.")
-        path = schedule.find(form_text(call, "file"))
-        about = {"about": path.name, "node": call.hub.node.settings.name}
-        await call.hub.store.transact(audit.record, call.origin, "backup.download", about, call.now)
-        headers = {
-            "Content-Type": "application/gzip",
-            "Content-Disposition": f'attachment; filename="{path.name}"',
-            "Cache-Control": "no-store",
-            "X-Content-Type-Options": "nosniff",
-        }
-        return Streamed(200, headers, file_chunks(path))
+@routes.post("/backups/new", allow=pipeline.WRITE_ACCESS)
+async def create(call: Call) -> StreamResponse:
+    """Create a backup now, in the background."""
+    hub, schedule = call.hub, _schedule(call)
+    expected = 0
+    if isinstance(schedule, DirectorySchedule):
+        expected = (await usage.measure_disk(hub))["snapshot"] // COMPRESSION_RATIO
+        expected += 0 if schedule.tables_only else (await usage.sums(hub)).size
+    id = await hub.jobs.begin(
+        call.origin,
+        "backup.create",
+        hub.node.settings.name,
+        backup_job(hub, schedule),
+        total=expected or None,
+        unit="bytes",
+    )
+    return jobs.redirect_to_job(id)
 
-    return found
+
+@routes.post("/backups/verify", allow=pipeline.WRITE_ACCESS)
+async def verify(call: Call) -> StreamResponse:
+    """Verify every hash in a backup, in the background."""
+    schedule, name = _schedule(call), form_text(call, "file")
+    if all(entry.name != name for entry in await schedule.entries()):
+        raise NotFound("Backup not found on this node.")
+    id = await call.hub.jobs.begin(
+        call.origin, "backup.verify", name, verification_job(schedule, name), unit="bytes"
+    )
+    return jobs.redirect_to_job(id)
+
+
+@routes.post("/backups/download", allow=pipeline.WRITE_ACCESS)
+async def download(call: Call) -> StreamResponse:
+    """Send the file. It contains everything, so the audit log records the download."""
+    schedule = _schedule(call)
+    if not isinstance(schedule, DirectorySchedule):
+        raise NotFound("Backups in S3 cannot be downloaded. Run `hexhub backup create`.")
+    path = schedule.find(form_text(call, "file"))
+    about = {"about": path.name, "node": call.hub.node.settings.name}
+    await call.hub.store.transact(audit.record, call.origin, "backup.download", about, call.now)
+    headers = {
+        "Content-Type": "application/gzip",
+        "Content-Disposition": f'attachment; filename="{path.name}"',
+        "Cache-Control": "no-store",
+        "X-Content-Type-Options": "nosniff",
+    }
+    return Streamed(200, headers, file_chunks(path))
 
 
 def _schedule(call: Call) -> Schedule:

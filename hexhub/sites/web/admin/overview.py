@@ -35,60 +35,58 @@ Value: TypeAlias = "str | tuple[str, str]"
 """Display text, optionally paired with the CSS class of its badge."""
 
 
-def routes(metrics: Metrics, used: usage.Usage) -> Routes:
-    """Build the routes of the overview page and its event stream."""
-    found = Routes(pipeline.administration)
+routes = Routes(pipeline.administration)
 
-    @found.get("", allow=pipeline.READ_ACCESS)
-    async def show(call: Call) -> StreamResponse:
-        """Show status indicators, warnings, totals and cluster members."""
-        hub, sums = call.hub, await used.sums(call.hub)
-        with hub.store.view() as view:
-            counts = {
-                "users": view.count(User),
-                "organizations": view.count(Organization),
-                "packages": view.count(Package),
-                "releases": sums.releases.count,
-            }
-            alone = len(users.administrators(view)) == 1
-            working = [job for job in jobs.newest(view) if jobs.is_running(job, call.now)]
-            clashes = len(upstream_names.list_conflicts(view))
-        return pipeline.page(
-            "overview.html",
-            counts=counts,
-            alone=alone,
-            working=len(working),
-            clashes=clashes,
-            unattended=await missing_administrators.find(hub.store),
-            removed=len(hub.mirror.copies.removed) if hub.mirror else 0,
-            cluster=cluster_members.state(hub.node, hub.storage.behind, insider=True),
-            numbers=format_live_metrics(hub, sums, metrics.history, *_recent_samples(metrics, hub))
-            | await _missing_objects(hub),
-            width=sparklines.WIDTH,
-            height=sparklines.HEIGHT,
-            upstream=upstream.state(hub),
-            damaged=hub.storage.damaged,
-        )
 
-    @found.get("/live", allow=pipeline.READ_ACCESS)
-    async def live(call: Call) -> StreamResponse:
-        """Stream the live metrics as server-sent events."""
+@routes.get("", allow=pipeline.READ_ACCESS)
+async def show(call: Call) -> StreamResponse:
+    """Show status indicators, warnings, totals and cluster members."""
+    hub, metrics, sums = call.hub, call.metrics, await usage.sums(call.hub)
+    with hub.store.view() as view:
+        counts = {
+            "users": view.count(User),
+            "organizations": view.count(Organization),
+            "packages": view.count(Package),
+            "releases": sums.releases.count,
+        }
+        alone = len(users.administrators(view)) == 1
+        working = [job for job in jobs.newest(view) if jobs.is_running(job, call.now)]
+        clashes = len(upstream_names.list_conflicts(view))
+    return pipeline.page(
+        "overview.html",
+        counts=counts,
+        alone=alone,
+        working=len(working),
+        clashes=clashes,
+        unattended=await missing_administrators.find(hub.store),
+        removed=len(hub.mirror.copies.removed) if hub.mirror else 0,
+        cluster=cluster_members.state(hub.node, hub.storage.behind, insider=True),
+        numbers=format_live_metrics(hub, sums, metrics.history, *_recent_samples(metrics, hub))
+        | await _missing_objects(hub),
+        width=sparklines.WIDTH,
+        height=sparklines.HEIGHT,
+        upstream=upstream.state(hub),
+        damaged=hub.storage.damaged,
+    )
 
-        async def ticks() -> AsyncIterator[bytes]:
-            yield b"retry: 1000\n\n"
-            hub = call.hub
-            before = sample(metrics.tallies, hub)
-            for _ in range(TICKS):
-                await asyncio.sleep(hub.timings.live_metrics_interval_s)
-                now = sample(metrics.tallies, hub)
-                found = format_live_metrics(hub, used.cached_totals(), metrics.history, before, now)
-                body = msgspec.json.encode(found | await _missing_objects(hub))
-                before = now
-                yield b"data: " + body + b"\n\n"
 
-        return Streamed(200, pipeline.EVENT_STREAM_HEADERS, ticks())
+@routes.get("/live", allow=pipeline.READ_ACCESS)
+async def live(call: Call) -> StreamResponse:
+    """Stream the live metrics as server-sent events."""
 
-    return found
+    async def ticks() -> AsyncIterator[bytes]:
+        yield b"retry: 1000\n\n"
+        hub, metrics = call.hub, call.metrics
+        before = sample(metrics.tallies, hub)
+        for _ in range(TICKS):
+            await asyncio.sleep(hub.timings.live_metrics_interval_s)
+            now = sample(metrics.tallies, hub)
+            found = format_live_metrics(hub, usage.cached_sums(hub), metrics.history, before, now)
+            body = msgspec.json.encode(found | await _missing_objects(hub))
+            before = now
+            yield b"data: " + body + b"\n\n"
+
+    return Streamed(200, pipeline.EVENT_STREAM_HEADERS, ticks())
 
 
 def _recent_samples(metrics: Metrics, hub: Hub) -> tuple[Sample, Sample]:

@@ -22,53 +22,50 @@ from hexhub.sites.web.common.form_pipelines import form_text
 SORTS = (("name", "Name"), ("updated_at", "Updated"), ("total_downloads", "Downloads"))
 
 
-def routes(used: usage.Usage) -> Routes:
-    """Build the repository and package routes. `used` provides the storage totals."""
-    found = Routes(pipeline.administration)
-
-    @found.get("/repositories", allow=pipeline.READ_ACCESS)
-    async def list_repositories(call: Call) -> StreamResponse:
-        """List the public repository and each organization's repository."""
-        return await listing(call)
-
-    @found.post("/repositories/quota", allow=pipeline.WRITE_ACCESS)
-    async def put_quota(call: Call) -> StreamResponse:
-        """Set or remove the quota of a repository."""
-        errors = await quotas.put(call)
-        return await listing(call, errors) if errors else pages.redirect("/admin/repositories")
-
-    async def listing(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response:
-        sums = await used.sums(call.hub)
-        with call.hub.store.view() as view:
-            names = [PUBLIC, *(each.name for each in view.scan(Organization))]
-            rows = [
-                {
-                    "name": name,
-                    "address": f"{call.hub.url}/repos/{name}" if name != PUBLIC else call.hub.url,
-                    "packages": view.count(Package, name),
-                    "members": view.count(Membership, name),
-                    "rules": len(release_rules.for_repository(view, name).rules),
-                    "quota": view.get(Quota, name),
-                    "sum": sums.own.get(name, usage.Sum()),
-                }
-                for name in names
-            ]
-        part, pager = pipeline.paged(call, rows)
-        return pipeline.page(
-            "repositories.html",
-            status=422 if errors else 200,
-            found=part,
-            pager_of=pager,
-            public=PUBLIC,
-            errors=errors,
-        )
-
-    found.get("/packages", allow=pipeline.READ_ACCESS)(list_packages)
-    found.get("/packages/{repository}/{name}", allow=pipeline.READ_ACCESS)(show_package)
-    found.post("/packages/{repository}/{name}/remove", allow=pipeline.WRITE_ACCESS)(remove)
-    return found
+routes = Routes(pipeline.administration)
 
 
+@routes.get("/repositories", allow=pipeline.READ_ACCESS)
+async def list_repositories(call: Call) -> StreamResponse:
+    """List the public repository and each organization's repository."""
+    return await _listing(call)
+
+
+@routes.post("/repositories/quota", allow=pipeline.WRITE_ACCESS)
+async def put_quota(call: Call) -> StreamResponse:
+    """Set or remove the quota of a repository."""
+    errors = await quotas.put(call)
+    return await _listing(call, errors) if errors else pages.redirect("/admin/repositories")
+
+
+async def _listing(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response:
+    sums = await usage.sums(call.hub)
+    with call.hub.store.view() as view:
+        names = [PUBLIC, *(each.name for each in view.scan(Organization))]
+        rows = [
+            {
+                "name": name,
+                "address": f"{call.hub.url}/repos/{name}" if name != PUBLIC else call.hub.url,
+                "packages": view.count(Package, name),
+                "members": view.count(Membership, name),
+                "rules": len(release_rules.for_repository(view, name).rules),
+                "quota": view.get(Quota, name),
+                "sum": sums.own.get(name, usage.Sum()),
+            }
+            for name in names
+        ]
+    part, pager = pipeline.paged(call, rows)
+    return pipeline.page(
+        "repositories.html",
+        status=422 if errors else 200,
+        found=part,
+        pager_of=pager,
+        public=PUBLIC,
+        errors=errors,
+    )
+
+
+@routes.get("/packages", allow=pipeline.READ_ACCESS)
 async def list_packages(call: Call) -> StreamResponse:
     """List the packages published on this hub."""
     with call.hub.store.view() as view:
@@ -97,6 +94,7 @@ async def list_packages(call: Call) -> StreamResponse:
     )
 
 
+@routes.get("/packages/{repository}/{name}", allow=pipeline.READ_ACCESS)
 async def show_package(call: Call) -> StreamResponse:
     """Show a package's releases and owners, and the deletion form."""
     return await _package(call)
@@ -132,6 +130,7 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
     )
 
 
+@routes.post("/packages/{repository}/{name}/remove", allow=pipeline.WRITE_ACCESS)
 async def remove(call: Call) -> StreamResponse:
     """Delete a release or an entire package. The user must type its name to confirm."""
     repository, name, version = (

@@ -20,36 +20,33 @@ from hexhub.tasks.jobs import Progress, Work
 PROGRESS_BATCH_SIZE = 500
 
 
-def routes(used: usage.Usage) -> Routes:
-    """Build the storage routes. `used` provides the totals."""
-    found = Routes(pipeline.administration)
-
-    @found.get("/storage", allow=pipeline.READ_ACCESS)
-    async def show(call: Call) -> StreamResponse:
-        """Show the storage backend and its usage."""
-        return await _page(call, used)
-
-    @found.post("/storage/test", allow=pipeline.WRITE_ACCESS)
-    async def test(call: Call) -> StreamResponse:
-        """Write an object, read it back, delete it."""
-        steps = await probe(call.hub.storage, call.hub.files.spool)
-        return await _page(call, used, steps)
-
-    @found.post("/storage/count", allow=pipeline.WRITE_ACCESS)
-    async def count(call: Call) -> StreamResponse:
-        """Check all objects in the background."""
-        begin = call.hub.jobs.begin
-        node = call.hub.node.settings.name
-        return jobs.redirect_to_job(
-            await begin(
-                call.origin, "storage.count", node, object_count_job(call.hub), unit="object"
-            )
-        )
-
-    return found
+routes = Routes(pipeline.administration)
 
 
-async def _page(call: Call, used: usage.Usage, steps: list[Step] | None = None) -> Response:
+@routes.get("/storage", allow=pipeline.READ_ACCESS)
+async def show(call: Call) -> StreamResponse:
+    """Show the storage backend and its usage."""
+    return await _page(call)
+
+
+@routes.post("/storage/test", allow=pipeline.WRITE_ACCESS)
+async def test(call: Call) -> StreamResponse:
+    """Write an object, read it back, delete it."""
+    steps = await probe(call.hub.storage, call.hub.files.spool)
+    return await _page(call, steps)
+
+
+@routes.post("/storage/count", allow=pipeline.WRITE_ACCESS)
+async def count(call: Call) -> StreamResponse:
+    """Check all objects in the background."""
+    begin = call.hub.jobs.begin
+    node = call.hub.node.settings.name
+    return jobs.redirect_to_job(
+        await begin(call.origin, "storage.count", node, object_count_job(call.hub), unit="object")
+    )
+
+
+async def _page(call: Call, steps: list[Step] | None = None) -> Response:
     hub = call.hub
     status, ownership = hub.node.status(), hub.files.collector.ownership.status
     cached = cache_usage(hub.storage)
@@ -58,7 +55,7 @@ async def _page(call: Call, used: usage.Usage, steps: list[Step] | None = None) 
         kind=describe_backend(hub),
         node=status.node,
         several=len(status.members) > 1,
-        sums=await used.sums(hub),
+        sums=await usage.sums(hub),
         disk=await usage.measure_disk(hub),
         free=status.disk_free,
         damaged=hub.storage.damaged,

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, field
 from pathlib import Path
+from weakref import WeakKeyDictionary
 
+from cluster import Store
 from cluster.files import used_bytes
 from hexhub.derived import table_scans
 from hexhub.domain.operations import cached_files
@@ -60,24 +62,28 @@ def _combine(sums: dict[str, Sum]) -> Sum:
     return Sum(sum(each.count for each in found), sum(each.size for each in found))
 
 
-class Usage:
-    """A per-node cache of the usage totals."""
+@dataclass
+class _Cached:
+    sums: Sums = field(default_factory=Sums)
+    at: float = float("-inf")
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    def __init__(self) -> None:
-        self._sums = Sums()
-        self._at = float("-inf")
-        self._turn = asyncio.Lock()
 
-    async def sums(self, hub: Hub) -> Sums:
-        """Return the storage usage totals, recomputing them if the cache has expired."""
-        async with self._turn:
-            if hub.clock.monotonic() - self._at > CACHE_TTL_S:
-                self._sums, self._at = await _read(hub), hub.clock.monotonic()
-            return self._sums
+_cached: WeakKeyDictionary[Store, _Cached] = WeakKeyDictionary()
 
-    def cached_totals(self) -> Sums:
-        """Return the cached totals without refreshing them."""
-        return self._sums
+
+async def sums(hub: Hub) -> Sums:
+    """Return the storage usage totals, recomputing them if the cache has expired."""
+    cached = _cached.setdefault(hub.store, _Cached())
+    async with cached.lock:
+        if hub.clock.monotonic() - cached.at > CACHE_TTL_S:
+            cached.sums, cached.at = await _read(hub), hub.clock.monotonic()
+        return cached.sums
+
+
+def cached_sums(hub: Hub) -> Sums:
+    """Return the cached totals without refreshing them."""
+    return _cached.setdefault(hub.store, _Cached()).sums
 
 
 async def _read(hub: Hub) -> Sums:

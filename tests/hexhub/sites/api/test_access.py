@@ -9,7 +9,6 @@ import pytest
 import pytest_asyncio
 
 from hexhub.domain.accounts import organization_keys
-from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from hexhub.sites.api import testing
 from tests.hexhub.hubs import Answer, Person, TestHub
@@ -329,7 +328,7 @@ async def test_every_route_has_a_row() -> None:
     of_test_mode = {(route.method, f"/api{route.pattern}") for route in testing.routes.under("")}
     routes = {
         (route.method, route.pattern)
-        for route in app.router(Metrics()).routes
+        for route in app.router().routes
         if route.pattern.startswith("/api") and not route.pattern.startswith(NOT_THE_API)
     } - of_test_mode
     rowless = {

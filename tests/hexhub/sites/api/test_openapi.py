@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 import yaml
 
-from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from hexhub.sites.api import openapi, testing
 from tests.hexhub import hubs
@@ -31,7 +30,7 @@ def test_every_route_is_described_and_every_description_is_a_route() -> None:
     of_test_mode = {(route.method, f"/api{route.pattern}") for route in testing.routes.under("")}
     served = {
         (route.method, route.pattern)
-        for route in app.router(Metrics()).routes
+        for route in app.router().routes
         if route.pattern == "/api" or route.pattern.startswith("/api/")
         if not route.allow.operator  # these have their own document
     } - of_test_mode

@@ -9,7 +9,6 @@ from urllib.parse import unquote
 import pytest
 
 from hexhub.domain.core import audit
-from hexhub.metrics.page import Metrics
 from hexhub.schema import Policy, PolicyOverride, PolicyRules
 from hexhub.sites import web
 from tests.hexhub.browser import Browser, Page
@@ -165,7 +164,7 @@ async def test_after_the_password_was_asked_for_again_there_is_a_page(
     values["version"] = "1.0.0"
     values["id"] = hook.id
     asked = 0
-    for route in web.routes(Metrics()):
+    for route in web.routes():
         if route.method != "POST" or "password lately" not in route.allow.name:
             continue
         if route.pattern.startswith("/admin"):

@@ -8,7 +8,6 @@ from urllib.parse import parse_qsl, quote, urlsplit
 
 import pytest
 
-from hexhub.metrics.page import Metrics
 from hexhub.schema import Mail
 from hexhub.sites import web
 from tests.hexhub import grants, hubs
@@ -172,7 +171,7 @@ async def test_a_form_whose_session_ended_returns_to_a_page(hub):
     csrf = (await browser.get("/dashboard")).form("/logout").fields["csrf"]
     ended = dict(browser.cookies)
     await browser.post("/logout", {"csrf": csrf})
-    routes = list(web.routes(Metrics()))
+    routes = list(web.routes())
     pages = [
         re.sub(r"\{\w+\}", "[^/]+", route.pattern)
         for route in routes

@@ -13,7 +13,6 @@ import pytest
 from cluster import Transaction
 from hexhub.domain.accounts import users
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.metrics.page import Metrics
 from hexhub.schema import FormerUser, Key, Link, Mail, Membership, Owner, Session, Token, User
 from hexhub.sites import web
 from tests.hexhub import hubs
@@ -85,7 +84,7 @@ UNGUARDED = {
 
 async def test_every_form_is_refused_without_its_proof(hub: TestHub, browser: Browser) -> None:
     checked = 0
-    for route in web.routes(Metrics()):
+    for route in web.routes():
         if route.method == "GET" or route.pattern in UNGUARDED:
             continue
         address = re.sub(r"\{\w+\}", "x", route.pattern)
