@@ -125,7 +125,8 @@ def _ends_with_period(text: str) -> bool:
 
 def _first_term_offset(text: str) -> int:
     """Return the offset of the first term, after whitespace and comments."""
-    begin = re.match(r"(?:\s++|[#%](?!\{)[^\n]*+){0,20000}+", text)
+    # The group is atomic, or Python before 3.11.5 would skip the `%{` of a failed repetition.
+    begin = re.match(r"(?>\s++|[#%](?!\{)[^\n]*+){0,20000}+", text)
     return begin.end() if begin else 0
 
 

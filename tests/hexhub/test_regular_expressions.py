@@ -5,12 +5,16 @@
 
 import ast
 import importlib
+import random
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 import hexhub
+from tests.programs import cannot, require
 from tests.support.regex_growth import superlinear_input
 
 ROOT = Path(hexhub.__file__).parent
@@ -85,6 +89,44 @@ def test_source_has_no_unreviewed_superlinear_pattern():
     assert not new, "Rewrite these patterns, or add their bound to REVIEWED:\n" + "\n".join(new)
     outdated = sorted(REVIEWED.keys() - findings.keys())
     assert not outdated, f"Remove these entries from REVIEWED: {outdated}"
+
+
+SYSTEM_PYTHON = "/usr/bin/python3"
+SPANS = """
+import ast, re, sys
+for pattern, flags, texts in ast.literal_eval(sys.stdin.read()):
+    print([match and match.span() for match in map(re.compile(pattern, flags).match, texts)])
+"""
+FRAGMENTS = ["a", "Ab", "1", "22", " ", "\n", "\\", '"', "'", "<<1", ">>", "%{", "x" * 61, "/", "."]
+
+
+@pytest.mark.release
+def test_possessive_groups_match_alike_on_the_system_python():
+    """Before Python 3.11.5, as on Debian 12, a failed repetition of such a group can consume text.
+
+    Make the group atomic, `(?>…)*+`, if this fails.
+    """
+    require(SYSTEM_PYTHON)
+    if subprocess.run([SYSTEM_PYTHON, "-c", "import re; re.compile('a++')"]).returncode:
+        cannot(f"{SYSTEM_PYTHON} is older than 3.11")
+    chance, cases = random.Random(1), {}
+    for path in sorted(ROOT.rglob("*.py")):
+        for name, pattern, _ in patterns(path):
+            if pattern and re.search(r"\)([*+?]|\{[\d,]+\})\+", source := str(pattern.pattern)):
+                parts = [*FRAGMENTS, *sorted(set(re.sub(r"[\w()|*?^\[\]]", "", source)))]
+                texts = [
+                    "".join(chance.choices(parts, k=chance.randint(1, 6))) for _ in range(3000)
+                ]
+                if isinstance(pattern.pattern, bytes):
+                    texts = [each.encode() for each in texts]
+                cases[f"{path.name}:{name}"] = (pattern.pattern, pattern.flags, texts)
+    given = ascii(list(cases.values()))
+    ours, theirs = (
+        subprocess.check_output([python, "-c", SPANS], input=given, text=True).splitlines()
+        for python in (sys.executable, SYSTEM_PYTHON)
+    )
+    assert "lockfile.py:_first_term_offset" in cases
+    assert [name for name, a, b in zip(cases, ours, theirs, strict=True) if a != b] == []
 
 
 @pytest.mark.parametrize(

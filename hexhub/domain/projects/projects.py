@@ -40,7 +40,7 @@ ENTRIES_PER_PACKAGE_MAX = 10
 REF_LENGTH_MAX = 200
 NAME_LENGTH_MAX = 128
 _SHORT = re.compile(
-    r"(?<![\w.+-])(?P<operator>~>|[<>=!]=?|)\s*+(?P<version>[0-9]+(?:\.[0-9]+)?+)(?![\w.])"
+    r"(?<![\w.+-])(?P<operator>~>|[<>=!]=?|)\s*+(?P<version>[0-9]+(?>\.[0-9]+)?+)(?![\w.])"
 )
 STALE_AFTER = timedelta(days=90)
 ABANDONED_AFTER = timedelta(minutes=10)

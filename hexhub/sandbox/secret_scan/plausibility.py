@@ -28,7 +28,7 @@ _SEPARATOR = re.compile(rb"[_./-]+")
 _WORD = re.compile(rb"(?:[a-z]{0,16}|[A-Z]{1,12}|[a-z]*+(?:[A-Z][a-z]{2,}+)++)[0-9]{0,3}")
 _HEXADECIMAL = re.compile(rb"[0-9a-f-]{32,}|[0-9A-F-]{32,}")
 _BASE64 = re.compile(rb"[0-9A-Za-z+/]*")
-_WRAPPED_BASE64 = re.compile(rb"[0-9A-Za-z+/]*+(?:\r?\n\r?[0-9A-Za-z+/]{60,}+)*+")
+_WRAPPED_BASE64 = re.compile(rb"[0-9A-Za-z+/]*+(?>\r?\n\r?[0-9A-Za-z+/]{60,}+)*+")
 _BLOB = 120
 """Base64 characters around a value that make it part of an embedded file."""
 
