@@ -13,10 +13,14 @@ import uuid
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
+from threading import Thread
+from unittest.mock import patch
 
+from aiobotocore.httpsession import AIOHTTPSession
 from aiohttp import ClientSession, ClientTimeout
 from aiohttp.web import BaseRequest, Response, Server, ServerRunner, StreamResponse, TCPSite
-from moto.moto_server.threaded_moto_server import ThreadedMotoServer
+from moto.moto_server.werkzeug_app import MotoRequestHandler, create_backend_app
+from werkzeug.serving import make_server
 
 from hexhub.storage.s3 import PROBE_INTERVAL_S, Bucket, S3Storage
 
@@ -32,6 +36,23 @@ KEYS = {
     "secret_access_key": os.environ.get("TEST_S3_SECRET", "example"),
 }
 
+_build_verify_context = AIOHTTPSession._build_verify_context
+_verify_contexts = {}
+
+
+def _verify_context(session):
+    """The SDK would load all public authorities for each client, even for plain HTTP."""
+    if type(session) is not AIOHTTPSession:  # it has the hub's authorities
+        return _build_verify_context(session)
+    if session._verify not in _verify_contexts:
+        _verify_contexts[session._verify] = _build_verify_context(session)
+    return _verify_contexts[session._verify]
+
+
+class _Handler(MotoRequestHandler):
+    def log(self, *_):
+        pass
+
 
 @contextmanager
 def server() -> Iterator[str]:
@@ -39,13 +60,16 @@ def server() -> Iterator[str]:
     if named := os.environ.get("TEST_S3_SERVER"):
         yield named
         return
-    running = ThreadedMotoServer("127.0.0.1", 0, verbose=False)
-    running.start()
-    host, port = running.get_host_and_port()
+    # Moto's own server searches all its services for each request.
+    running = make_server("127.0.0.1", 0, create_backend_app("s3"), True, request_handler=_Handler)
+    thread = Thread(target=running.serve_forever, args=(0.01,))
+    thread.start()
     try:
-        yield f"http://{host}:{port}"
+        with patch.object(AIOHTTPSession, "_build_verify_context", _verify_context):
+            yield f"http://127.0.0.1:{running.port}"
     finally:
-        running.stop()
+        running.shutdown()
+        thread.join()
 
 
 async def make_bucket(server: str, **more: str) -> Bucket:
