@@ -42,8 +42,7 @@ selects_tests() {
 options=() tier=default install=
 while :; do
   case ${1:-} in # the last -m overrides the one in pyproject.toml
-    # A third worker, because many of these scenarios wait for real timers.
-    --release) options+=(-m "(release or hypothesis) and not long" -n 3) tier=release ;;
+    --release) options+=(-m "(release or hypothesis) and not long") tier=release ;;
     --long) options+=(-m "long or not long") tier=release ;;
     --cov) options+=(--cov=hexhub --cov=cluster --cov-branch --cov-report=term:skip-covered) ;;
     --install) install=true ;;
@@ -59,8 +58,8 @@ select_mix
 cd -- "$ROOT"
 use_memory
 unset PYTHONDONTWRITEBYTECODE # cached bytecode halves the startup time of test nodes
-# Two workers, because tests mostly wait for nodes to start and stop. Each file stays on one worker
+# Three workers keep two cores busy while tests wait for elections. Each file stays on one worker
 # to share its fixtures. The last -n wins: pass `-n 0` to debug. A crashed worker restarts only
 # once, because it reruns its file and would crash again.
-exec "$VENV/bin/python" -m pytest -n 2 --dist loadfile --no-loadscope-reorder --max-worker-restart 1 \
+exec "$VENV/bin/python" -m pytest -n 3 --dist loadfile --no-loadscope-reorder --max-worker-restart 1 \
   ${options[@]+"${options[@]}"} "$@"

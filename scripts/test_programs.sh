@@ -3,13 +3,13 @@
 # shellcheck shell=bash
 
 # PROGRAM or PROGRAM:PACKAGE
-APT_PROGRAMS=(
-  rebar3 chromium nginx haproxy caddy faketime curl git jq npm openssl groff:groff-base
-  systemd-analyze:systemd ip:iproute2
+APT_PROGRAMS=(git chromium)
+APT_RELEASE_PROGRAMS=(
+  rebar3 nginx haproxy caddy faketime curl jq npm openssl groff:groff-base
+  systemd-analyze:systemd ip:iproute2 buildah mmdebstrap mkfs.ext4:e2fsprogs
 )
-APT_RELEASE_PROGRAMS=(buildah mmdebstrap mkfs.ext4:e2fsprogs)
-CONDA_PROGRAMS=(gleam minio:minio-server helm:kubernetes-helm kubectl:kubernetes-client actionlint)
 CONDA_RELEASE_PROGRAMS=(
+  gleam minio:minio-server helm:kubernetes-helm kubectl:kubernetes-client actionlint
   kube-apiserver:kubernetes-server kube-controller-manager:kubernetes-server etcd prometheus
 )
 NEWEST_PYTHON=3.15
@@ -20,13 +20,12 @@ export OLDEST_MIX_HOME="$PROGRAMS_DIR/mix" CURRENT_MIX_HOME="$PROGRAMS_DIR/mix-c
 # install_test_programs default|release
 install_test_programs() {
   install_apt_programs "${APT_PROGRAMS[@]}"
-  install_conda_programs tools "${CONDA_PROGRAMS[@]}"
-  install_hex_clients
+  install_hex_clients "$1"
   [ "$1" = release ] || return 0
   install_apt_programs "${APT_RELEASE_PROGRAMS[@]}"
   # The production page installs this package, which python3.N-venv alone does not satisfy.
   dpkg -s python3-venv >/dev/null 2>&1 || install_apt_programs ensurepip:python3-venv
-  install_conda_programs release-tools "${CONDA_RELEASE_PROGRAMS[@]}"
+  install_conda_programs tools "${CONDA_RELEASE_PROGRAMS[@]}"
   install_newest_python
 }
 
@@ -133,13 +132,15 @@ install_newest_python() {
   ln -sf "../$environment/bin/python" "$PROGRAMS_DIR/bin/newest-python"
 }
 
-# Installs two private Hex clients: Debian 13's (2.0.6) and Debian testing's.
+# install_hex_clients default|release: private copies of Debian 13's Hex (2.0.6) and, for the
+# release tier, of Debian testing's.
 install_hex_clients() {
   mkdir -p "$PROGRAMS_DIR"
   {
     ! command -v flock >/dev/null || flock 9 # several checkouts may share PROGRAMS_DIR
     [ -d "$OLDEST_MIX_HOME/archives" ] || install_oldest_hex "$OLDEST_MIX_HOME" || true
-    [ -d "$CURRENT_MIX_HOME/archives" ] || install_current_hex "$CURRENT_MIX_HOME" || true
+    [ "$1" != release ] || [ -d "$CURRENT_MIX_HOME/archives" ] ||
+      install_current_hex "$CURRENT_MIX_HOME" || true
   } 9>"$PROGRAMS_DIR/mix.lock"
 }
 

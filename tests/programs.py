@@ -7,9 +7,17 @@ import shutil
 
 import pytest
 
+DEFAULT_TIER = frozenset({"git", "chromium", "mix"})
+"""The programs that scripts/test_programs.sh installs for the default tier."""
+
+in_default_tier = False
+"""Whether the current test belongs to the default tier."""
+
 
 def require(program: str) -> None:
     """Skip without it on a developer's machine; fail in CI, where it has to be."""
+    if in_default_tier and program not in DEFAULT_TIER:
+        pytest.fail(f"the default tier does not install {program}: mark this test `release`")
     if shutil.which(program) is not None:
         return
     not_installed(program)
@@ -17,7 +25,7 @@ def require(program: str) -> None:
 
 def not_installed(what: str) -> None:
     """Skip or fail, and name the command that installs the programs."""
-    cannot(f"{what} is not installed (see ./scripts/test.sh --install)")
+    cannot(f"{what} is not installed (see ./scripts/test.sh --release --install)")
 
 
 def cannot(reason: str) -> None:

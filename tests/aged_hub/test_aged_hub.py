@@ -34,7 +34,7 @@ async def check(folder, size, chosen, routes):
     "size",
     [
         # Without the filler, the log still has about 65,000 records of the other rows.
-        pytest.param(replace(aged.LARGE, audit_records=0), marks=pytest.mark.release, id="large"),
+        pytest.param(replace(aged.LARGE, audit_records=0), id="large"),
         pytest.param(aged.LARGE, marks=pytest.mark.long, id="large-with-full-audit-log"),
     ],
 )
@@ -47,7 +47,7 @@ async def test_data_routes(tmp_path, size):
     "size",
     [
         # These routes copy the whole hub several times.
-        pytest.param(aged.SMALL, marks=pytest.mark.release, id="small"),
+        pytest.param(aged.SMALL, id="small"),
         pytest.param(aged.LARGE, marks=pytest.mark.long, id="large"),
     ],
 )

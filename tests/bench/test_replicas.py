@@ -8,8 +8,6 @@ import subprocess
 import sys
 from functools import partial
 
-import pytest
-
 from bench.delayed_link import NEAR, relay
 from tests.support.node import ROOT
 
@@ -34,7 +32,6 @@ async def test_the_proxy_delivers_all_bytes_in_order_before_it_closes():
             await asyncio.gather(*relays, writer.wait_closed())
 
 
-@pytest.mark.release
 def test_a_small_run_prints_its_tables():
     options = ["--rounds=1", "--seconds=0.5", "--samples=2", "--replicas=1"]
     command = [sys.executable, "-m", "bench.replicas", "publish", "visible", "leader", *options]

@@ -11,7 +11,6 @@ import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from urllib.parse import quote
 
-import pytest
 import yaml
 
 from hexhub import __version__
@@ -22,8 +21,6 @@ from tests.programs import require
 from tests.support import members
 from tests.support.node import ROOT, request
 from tests.support.polling import until
-
-pytestmark = pytest.mark.release
 
 RULES = ROOT / "docs/monitoring/alerts.yaml"
 NAMES = {rule["alert"] for rule in yaml.safe_load(RULES.read_text())["groups"][0]["rules"]}

@@ -18,8 +18,6 @@ from tests.deploy import kube_api
 from tests.deploy.test_chart import CHART, ROOT, SETS, egress
 from tests.programs import require
 
-pytestmark = pytest.mark.release
-
 
 @pytest.fixture
 def installed(tmp_path):

@@ -97,7 +97,6 @@ def container(engine: Engine) -> str:
     return engine.do("buildah", "from", "--pull-never", IMAGE)
 
 
-@pytest.mark.release
 def test_the_image_has_the_pinned_dependencies(engine: Engine, container: str) -> None:
     listed = engine.do("buildah", "run", container, "pip", "list", "--format=json")
     installed = {canonicalize_name(each["name"]): each["version"] for each in json.loads(listed)}
@@ -108,7 +107,6 @@ def test_the_image_has_the_pinned_dependencies(engine: Engine, container: str) -
     assert {name for name, found in installed.items() if pins.get(name) != found} <= from_venv
 
 
-@pytest.mark.release
 def test_a_package_is_published_to_the_image(
     engine: Engine, container: str, tmp_path: Path
 ) -> None:

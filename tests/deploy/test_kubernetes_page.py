@@ -18,7 +18,7 @@ from tests.support import packages
 from tests.support.node import ROOT, request
 from tests.support.polling import until
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 TARBALL = packages.tarball("oak", "1.0.0", packages.mix_project("oak", "1.0.0"))
 BACKUPS = {

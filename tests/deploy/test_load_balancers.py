@@ -13,8 +13,6 @@ from tests.deploy.test_gen_config import generated
 from tests.end_to_end import balancers
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 HEX_TIMEOUT_S = 15
 READ_TIMEOUT = {
     "haproxy": r"(?<=timeout server )10(?=s)",

@@ -14,8 +14,6 @@ from tests.deploy.kubelet import secret_files
 from tests.deploy.test_chart import CHART
 from tests.programs import require
 
-pytestmark = pytest.mark.release
-
 OLD, NEW = "0a" * 32, "1b" * 32
 RELEASED = ("0.1.0", "0.2.0", "0.3.0")
 FALLBACK = "hexhub-root-secret-fallback"

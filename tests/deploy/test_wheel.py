@@ -11,8 +11,6 @@ from tests.hexhub.packages import docs, package
 from tests.programs import require
 from tests.support.node import ROOT, RunningNode
 
-pytestmark = pytest.mark.release
-
 IMPORT_EVERY_MODULE = """
 import importlib, pkgutil, cluster, hexhub
 for package in (cluster, hexhub):

@@ -13,7 +13,7 @@ from tests.end_to_end.test_mirror import mirroring
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
 
-pytestmark = [pytest.mark.release, pytest.mark.mix]
+pytestmark = pytest.mark.mix
 
 RELEASES = (
     ("deep", "1.0.0", {}),

@@ -25,7 +25,7 @@ from tests.support.origins import Origin
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM, Registry
 
-pytestmark = [pytest.mark.release, pytest.mark.mix]
+pytestmark = pytest.mark.mix
 
 SCRIPT = b"#!/bin/sh\necho works\n"
 NIFS = {

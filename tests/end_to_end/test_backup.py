@@ -56,6 +56,7 @@ class Machine:
         return text
 
 
+@pytest.mark.smoke
 def test_documented_commands_work_and_lose_no_data(tmp_path: Path) -> None:
     node = RunningNode(tmp_path, {})
     try:

@@ -11,10 +11,9 @@ from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
 from tests.end_to_end.test_disaster_recovery import StallingProxy
 from tests.end_to_end.traffic import package, sha256
 from tests.support import members
-from tests.support.members import PATIENCE_S
-from tests.support.polling import until
+from tests.support.polling import PATIENCE_S, until
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 URL, PASSPHRASE = f"s3://{BUCKET}/backups", "correct horse battery"
 

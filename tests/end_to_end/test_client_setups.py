@@ -41,8 +41,6 @@ from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.polling import until
 from tests.support.processes import Started
 
-pytestmark = pytest.mark.release
-
 NO_BUSY_WAITING = {"ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"}
 BY_HAND, WORKLOAD = "mix: Publish", "GitHub: .*workload identity"
 STEP = re.compile(

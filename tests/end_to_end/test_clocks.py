@@ -5,8 +5,6 @@ from __future__ import annotations
 import glob
 from pathlib import Path
 
-import pytest
-
 from tests.end_to_end.person import Person
 from tests.hexhub.packages import package
 from tests.programs import cannot
@@ -39,7 +37,6 @@ class Clock:
         new.rename(self._file)
 
 
-@pytest.mark.release
 def test_a_node_tolerates_forward_and_backward_clock_jumps(tmp_path: Path) -> None:
     clock = Clock(tmp_path / "clock")
     node = RunningNode(tmp_path, clock.settings)
@@ -76,7 +73,6 @@ def test_a_node_tolerates_forward_and_backward_clock_jumps(tmp_path: Path) -> No
         assert node.stop() == 0
 
 
-@pytest.mark.release
 def test_a_member_whose_clock_jumps_accepts_writes_and_rejects_revoked_keys(
     tmp_path: Path,
 ) -> None:

@@ -16,8 +16,6 @@ from tests.support.issuer import issuing_beside
 from tests.support.node import RunningNode
 from tests.support.packages import mix_project, tarball
 
-pytestmark = pytest.mark.release
-
 PUBLIC, PRIVATE = '{:moss, "~> 1.0"}', '{:vault, "~> 1.0", organization: "acme"}'
 
 

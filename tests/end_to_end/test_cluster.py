@@ -68,6 +68,7 @@ def fetched(node: MemberNode, name: str) -> bytes:
     return node.request("GET", path).body
 
 
+@pytest.mark.smoke
 def test_three_fresh_nodes_form_one_cluster(three: Members) -> None:
     states = [node.state() for node in three]
     assert len({state["cluster"] for state in states}) == 1
@@ -77,6 +78,7 @@ def test_three_fresh_nodes_form_one_cluster(three: Members) -> None:
     assert len({node.public_key() for node in three}) == 1
 
 
+@pytest.mark.smoke
 def test_a_package_published_on_one_node_is_served_by_all(three: Members, mara: str) -> None:
     for number, node in enumerate(three, start=1):
         content = package(f"seen{number}")
@@ -118,6 +120,7 @@ def test_the_request_id_is_logged_by_every_node_involved(three: Members, mara: s
         until(lambda: any(event in said(node, id) for node in nodes), f"{event} in a log")  # noqa: B023
 
 
+@pytest.mark.smoke
 def test_a_revoked_key_is_refused_by_every_node(three: Members, mara: str) -> None:
     secret = three.nodes[2].create_key("mara", "api", name="short")
     for node in three:
@@ -156,6 +159,7 @@ def test_a_frozen_node_rejects_a_key_revoked_while_it_was_frozen(three: Members,
     assert frozen.request("GET", "/api/users/me", key=secret).status == 401
 
 
+@pytest.mark.smoke
 def test_writes_continue_after_a_leader_crash_and_the_old_leader_catches_up(
     three: Members, mara: str
 ) -> None:
@@ -220,7 +224,6 @@ def test_without_a_quorum_a_node_serves_reads_and_rejects_writes(three: Members,
     assert private.status == 503
 
 
-@pytest.mark.release
 def test_without_a_quorum_rebar3_fetches_with_a_known_key_and_gives_up_with_another(
     three: Members, mara: str, tmp_path: Path
 ) -> None:

@@ -16,8 +16,6 @@ from tests.support.node import ROOT
 from tests.support.own_network import own_network
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 PAGE = (ROOT / "docs" / "operations" / "cluster.md").read_text("utf-8")
 ON_ONE_MACHINE, ON_THREE = (text for _, text in blocks(PAGE, "## Create a cluster"))
 ((_, GROW),) = blocks(PAGE, "## Add nodes")

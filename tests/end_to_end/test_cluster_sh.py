@@ -20,8 +20,6 @@ from tests.ports import free_ports
 from tests.support.node import PASSWORD, ROOT
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 NAMES = ("hex_hub1", "hex_hub2", "hex_hub3")
 COMMAND_S = 120.0
 

@@ -11,7 +11,7 @@ from tests.ports import free_ports
 from tests.support.node import ROOT
 from tests.support.packages import mix_project, tarball
 
-pytestmark = [pytest.mark.mix, pytest.mark.release]
+pytestmark = pytest.mark.mix
 
 PAGE = (ROOT / "docs/developers.md").read_text("utf-8")
 

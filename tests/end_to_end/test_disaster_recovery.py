@@ -15,11 +15,10 @@ from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.traffic import package, sha256
 from tests.support import members
-from tests.support.members import PATIENCE_S
 from tests.support.node import ROOT
-from tests.support.polling import until
+from tests.support.polling import PATIENCE_S, until
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 
 class StallingProxy(socketserver.ThreadingTCPServer):

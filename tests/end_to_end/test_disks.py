@@ -109,7 +109,6 @@ def breaking_disk(tmp_path: Path) -> Iterator[BreakingDisk]:
     disk.close()
 
 
-@pytest.mark.release
 def test_a_node_with_a_read_only_disk_serves_reads_and_recovers(
     tmp_path: Path, breaking_disk: BreakingDisk
 ) -> None:
@@ -152,7 +151,6 @@ def test_a_node_with_a_read_only_disk_serves_reads_and_recovers(
         assert node.stop() == 0
 
 
-@pytest.mark.release
 def test_a_member_with_a_read_only_disk_serves_reads_while_the_others_take_writes(
     tmp_path: Path,
 ) -> None:

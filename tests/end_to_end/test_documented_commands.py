@@ -22,8 +22,6 @@ from tests.hexhub.formats.test_osv import advisory
 from tests.support.node import ROOT, RunningNode
 from tests.support.packages import mix_project, tarball
 
-pytestmark = pytest.mark.release
-
 PAGES = (
     "configuration-as-code",
     "retention",

@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 import shlex
 
-import pytest
-
 from tests.deploy import manual
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
@@ -14,7 +12,6 @@ from tests.support.node import ROOT, RunningNode
 PAGE = "operations/first-day.md"
 
 
-@pytest.mark.release
 def test_first_day_ends_with_a_private_repository_and_a_backup(tmp_path):
     text = (ROOT / "docs" / PAGE).read_text("utf-8")
     settings = dict(re.findall(r"^\| `(HEXHUB_\w+)` \| `(.+?)` \|", text, flags=re.M))

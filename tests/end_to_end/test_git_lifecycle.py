@@ -17,8 +17,6 @@ from tests.support.node import RunningNode, request
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
 
-pytestmark = pytest.mark.release
-
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 
 

@@ -7,8 +7,6 @@ import re
 import sys
 from pathlib import Path
 
-import pytest
-
 from tests.end_to_end import balancers
 from tests.end_to_end.clean import Machine, blocks
 from tests.hexhub.sites.test_git import NEW, REFS, REMOTE, UPLOAD, commit, want
@@ -17,8 +15,6 @@ from tests.support import members
 from tests.support.git import git
 from tests.support.node import ROOT
 from tests.support.polling import until
-
-pytestmark = pytest.mark.release
 
 
 def test_gleam_follows_the_manual(node, mara, outside, tmp_path):

@@ -7,8 +7,6 @@ import random
 import threading
 from pathlib import Path
 
-import pytest
-
 from tests.support.node import RunningNode
 from tests.support.polling import until
 
@@ -28,7 +26,6 @@ def set_up(folder: Path, name: str) -> Path:
     return path
 
 
-@pytest.mark.release
 def test_a_kill_leaves_the_old_or_the_new_configuration(tmp_path: Path) -> None:
     random_ = random.Random(7)
     files = [set_up(tmp_path, name) for name in ("spring", "autumn")]

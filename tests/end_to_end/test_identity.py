@@ -4,13 +4,9 @@ import shutil
 from contextlib import ExitStack
 from pathlib import Path
 
-import pytest
-
 from tests.end_to_end.test_read_replicas import Cluster
 from tests.support.members import MemberNode
 from tests.support.polling import until
-
-pytestmark = pytest.mark.release
 
 
 def data(node):

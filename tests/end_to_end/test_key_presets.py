@@ -6,7 +6,7 @@ import pytest
 
 from tests.end_to_end.mix import Mix, write_project
 
-pytestmark = [pytest.mark.release, pytest.mark.mix]
+pytestmark = pytest.mark.mix
 
 
 @pytest.mark.parametrize(

@@ -95,10 +95,9 @@ def doomed(tmp_path: Path) -> RunningNode:
     return RunningNode(tmp_path, {"HEXHUB_LOG_LEVEL": "warning"})
 
 
-@pytest.mark.parametrize("rounds", [2, pytest.param(5, marks=pytest.mark.release)])
-def test_acknowledged_writes_survive_kill_9(doomed: RunningNode, rounds: int) -> None:
+def test_acknowledged_writes_survive_kill_9(doomed: RunningNode) -> None:
     try:
-        crash(doomed, rounds=rounds)
+        crash(doomed, rounds=5)
     finally:
         doomed.stop()
 

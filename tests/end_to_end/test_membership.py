@@ -53,7 +53,6 @@ def _healthy(count: int, *nodes: MemberNode) -> None:
     until(lambda: all(node.healthy_among(count) for node in nodes), f"{count} members")
 
 
-@pytest.mark.release
 def test_a_node_with_data_grows_to_three_and_members_leave_and_rejoin(lone: Members) -> None:
     first, second, third = lone.nodes
     assert second.command("cluster", "join", _address(first)) == f"joined {_address(first)}"
@@ -137,7 +136,6 @@ def test_fresh_nodes_on_one_machine_discover_each_other(tmp_path: Path) -> None:
         nodes.stop()
 
 
-@pytest.mark.release
 def test_a_member_removed_while_offline_detects_its_removal(lone: Members) -> None:
     first, second, third = lone.nodes
     for node in (second, third):
@@ -151,7 +149,6 @@ def test_a_member_removed_while_offline_detects_its_removal(lone: Members) -> No
     _healthy(2, first, third)
 
 
-@pytest.mark.release
 def test_joining_with_a_wrong_secret_or_a_duplicate_name_is_rejected(
     lone: Members, tmp_path: Path
 ) -> None:
@@ -186,7 +183,6 @@ def _health(node: MemberNode) -> set[int]:
     return {node.request("GET", f"/health/{check}").status for check in ("read", "ready")}
 
 
-@pytest.mark.release
 def test_drained_and_former_members_fail_their_health_checks(lone: Members) -> None:
     first, left, removed = lone.nodes
     for node in (left, removed):

@@ -17,8 +17,6 @@ from tests.support.node import ROOT, RunningNode, run
 from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.source_registry import FINGERPRINT, PEM, Registry
 
-pytestmark = pytest.mark.release
-
 PACKAGES = 600
 
 

@@ -18,7 +18,7 @@ import pytest
 
 from tests.end_to_end.between import Between, between
 from tests.end_to_end.mix import Mix
-from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
+from tests.end_to_end.rebar3 import Rebar3Project, Repository
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, docs_archive, mix_project, rebar3_project, tarball
 from tests.support.polling import until
@@ -27,11 +27,6 @@ DEPS = '[{trunk, "~> 1.0"}]'
 BIG = 6_000_000
 """Bytes of a tarball that is no longer sent in one go."""
 BUILD, INSTALL = b"an archive of Hex", "/installs/1.14.0/hex-9.9.9.ez"
-
-
-@pytest.fixture(scope="module", autouse=True)
-def _clients() -> None:
-    require_rebar3()
 
 
 @pytest.fixture(scope="module")
@@ -136,6 +131,7 @@ def test_rebar3_fetches_local_and_upstream_packages_from_one_repository(
     assert project.fetched() == {"mine", "trunk", "soil"}
 
 
+@pytest.mark.smoke
 def test_mix_fetches_through_the_transparent_mirror_and_the_merged_repository(
     node: RunningNode, upstream_key: Path, tmp_path: Path
 ) -> None:
@@ -313,7 +309,6 @@ def test_a_tampered_export_is_rejected(
         assert inside.stop() == 0
 
 
-@pytest.mark.release
 def test_a_rule_applies_immediately_in_every_process_of_a_node(
     upstream: RunningNode, upstream_key: Path, tmp_path: Path
 ) -> None:
@@ -339,7 +334,6 @@ def _nothing_is_left_of(node: RunningNode, path: str) -> None:
     assert list((Path(node.environment["DATA_DIR"]) / "spool").iterdir()) == []
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("path", ["/packages/fir", "/tarballs/fir-1.0.0.tar"])
 def test_rebar3_fails_when_the_upstream_dies_mid_fetch_and_succeeds_after_its_restart(
     node: RunningNode,

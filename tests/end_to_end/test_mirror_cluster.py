@@ -19,8 +19,6 @@ from tests.support.node import RunningNode
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 NAMES = ["soil", "moss", "fern", "pine"]
 
 

@@ -66,6 +66,7 @@ def private(bench: Bench, published: str) -> None:
     bench.publisher.run(press, "hex.publish", "package", *organization, "--yes")
 
 
+@pytest.mark.smoke
 def test_a_package_and_its_docs_are_published(node: RunningNode, published: str) -> None:
     assert f"Package published to {node.url}/packages/seed/1.0.0" in published
     # Hex before 2.4 says "Docs published to".
@@ -120,6 +121,7 @@ def test_organizations_work_under_one_repository_name(
         assert '"hub:acme"' in (project / "mix.lock").read_text()
 
 
+@pytest.mark.smoke
 def test_a_private_package_is_fetched_with_its_private_and_public_dependencies(
     node: RunningNode, bench: Bench, private: None, tmp_path: Path
 ) -> None:
@@ -149,6 +151,7 @@ def test_an_optional_dependency_is_skipped_and_a_renamed_one_is_fetched(
     assert {each.name for each in (project / "deps").iterdir()} == {"rock", "fern"}
 
 
+@pytest.mark.smoke
 def test_a_private_package_cannot_be_fetched_without_a_key(
     node: RunningNode, bench: Bench, private: None, tmp_path: Path
 ) -> None:

@@ -7,8 +7,6 @@ import re
 import subprocess
 from pathlib import Path
 
-import pytest
-
 from tests.end_to_end.test_restore import bucket as bucket
 from tests.hexhub.packages import package
 from tests.support.members import start
@@ -34,7 +32,6 @@ def counted(node: RunningNode, name: str) -> int:
     return int(float(value))
 
 
-@pytest.mark.release
 def test_a_member_repairs_a_corrupt_object_from_a_peer(tmp_path: Path) -> None:
     (tmp_path / "cluster").mkdir()
     members = start(tmp_path / "cluster", 3)
@@ -61,7 +58,6 @@ def test_a_member_repairs_a_corrupt_object_from_a_peer(tmp_path: Path) -> None:
         members.stop()
 
 
-@pytest.mark.release
 def test_a_node_repairs_its_copy_from_the_bucket(tmp_path: Path, bucket: dict[str, str]) -> None:
     node = RunningNode(tmp_path, {**bucket, "STORAGE_TYPE": "hybrid"})
     try:
@@ -78,7 +74,6 @@ def test_a_node_repairs_its_copy_from_the_bucket(tmp_path: Path, bucket: dict[st
         node.stop()
 
 
-@pytest.mark.release
 def test_a_single_node_reports_and_never_serves_a_corrupt_object_until_it_is_restored(
     tmp_path: Path,
 ) -> None:

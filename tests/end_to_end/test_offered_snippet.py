@@ -12,7 +12,7 @@ from tests.end_to_end.test_mirror import mirroring
 from tests.support.node import RunningNode
 from tests.support.packages import mix_project, tarball
 
-pytestmark = [pytest.mark.mix, pytest.mark.release]
+pytestmark = pytest.mark.mix
 
 
 @pytest.fixture(scope="module")

@@ -21,8 +21,6 @@ from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD
 from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
 
-pytestmark = pytest.mark.release
-
 
 def copy(page, label):
     """The text of the one copy block whose label starts with `label`."""

@@ -8,8 +8,6 @@ from tests.support.members import start
 from tests.support.packages import Requirement, tarball
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 RELEASES = 100
 ATTEMPTS = 5
 

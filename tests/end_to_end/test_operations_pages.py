@@ -8,8 +8,6 @@ import shlex
 from collections.abc import Mapping
 from pathlib import Path
 
-import pytest
-
 from tests.end_to_end.test_restore import bucket as bucket
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
@@ -27,7 +25,6 @@ def lines(page: str) -> list[str]:
     return [line for block in blocks for line in block.splitlines() if line.startswith("hexhub ")]
 
 
-@pytest.mark.release
 def test_documented_installation_and_storage_commands_work(
     tmp_path: Path, bucket: Mapping[str, str]
 ) -> None:

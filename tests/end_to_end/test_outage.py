@@ -73,7 +73,6 @@ class Way:
             target.shutdown(socket.SHUT_RDWR)
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("kind", ["s3", pytest.param("hybrid", marks=pytest.mark.long)])
 def test_nothing_is_lost_or_partially_published_during_an_s3_outage(
     tmp_path: Path, bucket: Mapping[str, str], kind: str

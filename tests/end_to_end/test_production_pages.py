@@ -20,7 +20,7 @@ from tests.support.debian_machine import HOST, debian_machine, require_namespace
 from tests.support.node import ROOT
 from tests.support.wheel import build_wheel
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(900)]  # the fixtures install packages
+pytestmark = pytest.mark.timeout(900)  # the fixtures install packages
 
 TARBALL = package("core")
 CA = "/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt"

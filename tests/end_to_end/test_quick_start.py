@@ -22,8 +22,6 @@ from tests.support.node import ROOT
 from tests.support.own_network import own_network
 from tests.support.wheel import build_wheel
 
-pytestmark = pytest.mark.release
-
 START, PRIVATE, *_ = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), re.M | re.S)
 INSTALL = (ROOT / "docs/operations/install.md").read_text()
 SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done"

@@ -17,8 +17,6 @@ from tests.hexhub.grants import MIX
 from tests.support.members import MemberNode, start
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 RECOVER = ("cluster", "recover", "--discard-others")
 
 

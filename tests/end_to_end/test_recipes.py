@@ -28,8 +28,6 @@ from tests.support.node import ROOT, RunningNode, request
 from tests.support.own_network import own_network
 from tests.support.packages import mix_project, rebar3_project, tarball
 
-pytestmark = pytest.mark.release
-
 PAGE = (ROOT / "docs" / "mirror.md").read_text()
 START, CLIENTS = "./scripts/cluster.sh start", "mix local.hex"
 PROJECT = (

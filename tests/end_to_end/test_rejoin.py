@@ -1,13 +1,10 @@
 """Joining and leaving with shared storage, hub.yaml and an administrator from the environment."""
 
-import pytest
-
 from tests.hexhub.packages import package
 from tests.support import members
 from tests.support.polling import until
 
 
-@pytest.mark.release
 def test_joining_transfers_storage_ownership_and_a_former_member_stays_blank(tmp_path):
     shared, file = tmp_path / "shared", tmp_path / "hub.yaml"
     file.write_text("organizations: {acme: {members: {boss: admin}}}\n")

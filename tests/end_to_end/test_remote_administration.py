@@ -13,8 +13,6 @@ from tests.support import members
 from tests.support.node import ROOT, run
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):

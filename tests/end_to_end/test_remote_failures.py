@@ -13,8 +13,6 @@ from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 
-pytestmark = pytest.mark.release
-
 ENDLESS_COMPACTION = """
 import asyncio, cluster
 cluster.Node.compact = lambda node: asyncio.Event().wait()

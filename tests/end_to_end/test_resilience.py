@@ -97,7 +97,6 @@ def test_in_flight_requests_complete_after_sigterm(node: RunningNode) -> None:
         assert node.request("GET", f"/api/packages/package_{number}").status == 200
 
 
-@pytest.mark.release
 def test_a_stalled_client_does_not_block_shutdown(node: RunningNode) -> None:
     """SIGTERM drains for thirty seconds and not for ever; compose and systemd grant thirty-five."""
     key = node.create_key("mara", "api")
@@ -114,7 +113,6 @@ def test_a_stalled_client_does_not_block_shutdown(node: RunningNode) -> None:
         assert '"stopped"' in node.log_text()
 
 
-@pytest.mark.release
 def test_shutdown_under_load_fails_no_accepted_request(
     node: RunningNode,
 ) -> None:
@@ -226,7 +224,6 @@ def cpu_seconds(node: RunningNode) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-@pytest.mark.release
 def test_a_thousand_slow_readers_use_bounded_memory_and_block_no_requests(
     node: RunningNode, record_property: Callable[[str, object], None]
 ) -> None:
@@ -255,7 +252,6 @@ def test_a_thousand_slow_readers_use_bounded_memory_and_block_no_requests(
 HEAD = "POST {} HTTP/1.1\r\nHost: hub\r\nUser-Agent: slow\r\nContent-Type: {}\r\nContent-Length: {}\r\n"
 
 
-@pytest.mark.release
 def test_a_thousand_slow_writers_use_bounded_memory_and_block_no_requests(
     node: RunningNode, record_property: Callable[[str, object], None]
 ) -> None:
@@ -304,7 +300,6 @@ def test_a_thousand_slow_writers_use_bounded_memory_and_block_no_requests(
     assert node.request("GET", "/health").status == 200
 
 
-@pytest.mark.release
 def test_a_node_recovers_from_file_descriptor_exhaustion(node: RunningNode) -> None:
     """Who is connected is served meanwhile, and afterwards everything works as before."""
     key = node.create_key("mara", "api")
@@ -343,7 +338,6 @@ def test_a_node_recovers_from_file_descriptor_exhaustion(node: RunningNode) -> N
     kept.close()
 
 
-@pytest.mark.release
 def test_a_kill_during_compaction_loses_no_data(
     node: RunningNode,
 ) -> None:

@@ -7,7 +7,7 @@ import pytest
 from hexhub.domain.catalog.resolver import Candidate, Resolver
 from tests.end_to_end.mix import Mix
 
-pytestmark = [pytest.mark.mix, pytest.mark.release]
+pytestmark = pytest.mark.mix
 
 SOLVE = """
 defmodule Listed do

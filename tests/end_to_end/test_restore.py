@@ -75,7 +75,6 @@ def check(node: RunningNode, key: str, fingerprint: str) -> None:
     until(lambda: node.publish(after, key).status == 201, "a write")
 
 
-@pytest.mark.release
 def test_a_live_cluster_backup_is_restored_as_one_node_and_as_a_new_cluster(
     tmp_path: Path, phrase: Path
 ) -> None:
@@ -121,7 +120,6 @@ def test_a_live_cluster_backup_is_restored_as_one_node_and_as_a_new_cluster(
     assert SECRET != OTHER_SECRET
 
 
-@pytest.mark.release
 def test_root_secret_rotation_keeps_client_keys_valid(tmp_path: Path) -> None:
     """As the page says: rotate, stop all, start all with the new one."""
     (tmp_path / "cluster").mkdir()
@@ -169,7 +167,6 @@ def bucket() -> Iterator[Mapping[str, str]]:
         }
 
 
-@pytest.mark.release
 def test_backups_are_restored_from_disk_to_s3_and_back(
     tmp_path: Path, phrase: Path, bucket: Mapping[str, str]
 ) -> None:
@@ -228,7 +225,6 @@ def test_a_running_node_creates_scheduled_backups_and_prunes_the_oldest(
         assert node.stop() == 0
 
 
-@pytest.mark.release
 def test_a_killed_restore_is_either_rejected_or_complete(tmp_path: Path, phrase: Path) -> None:
     """Killed after a delay that grows by half each time, until a restore completes."""
     (tmp_path / "old").mkdir()

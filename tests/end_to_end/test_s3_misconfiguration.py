@@ -8,8 +8,6 @@ from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
 from tests.support.node import RunningNode
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 
 @pytest.fixture(scope="module")
 def minio(tmp_path_factory):

@@ -25,7 +25,7 @@ from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import mix_project, rebar3_project, tarball
 
-pytestmark = [pytest.mark.mix, pytest.mark.release]
+pytestmark = pytest.mark.mix
 
 COMMANDS = ("mix ", "curl ", "export ", "HEX_")
 PUBLIC = "?repository=hexpm"

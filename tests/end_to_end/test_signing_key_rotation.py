@@ -15,8 +15,6 @@ from tests.support import members
 from tests.support.packages import rebar3_project, tarball
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 
 def rotate(node):
     return json.loads(node.command("signing-key", "rotate", "--yes", "--json"))

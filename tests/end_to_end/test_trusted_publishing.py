@@ -13,7 +13,7 @@ from tests.end_to_end.mix import mix_home, write_project
 from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball
 
-pytestmark = [pytest.mark.mix, pytest.mark.release]
+pytestmark = pytest.mark.mix
 
 JOB = {
     "repository": "acme/core",

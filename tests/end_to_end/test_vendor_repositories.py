@@ -14,7 +14,7 @@ from tests.support.node import RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.source_registry import PEM, Registry
 
-pytestmark = [pytest.mark.release, pytest.mark.mix]
+pytestmark = pytest.mark.mix
 
 DEPENDENCIES = (
     '[{:oban_pro, "~> 1.0", repo: "oban"}, {:billing, "~> 1.0", organization: "globex"},'

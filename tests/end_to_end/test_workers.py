@@ -15,8 +15,6 @@ from tests.support.node import RunningNode
 from tests.support.packages import tarball
 from tests.support.polling import until
 
-pytestmark = pytest.mark.release
-
 WAIT_S = 120.0
 
 

@@ -5,7 +5,6 @@ import pytest
 from tests.operator_model import scenario
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("seed", [0, 1, 2])
 def test_no_sequence_of_commands_loses_a_write(seed, tmp_path):
     assert len(scenario.run(seed, tmp_path)) == scenario.STEPS

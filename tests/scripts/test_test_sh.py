@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from tests import programs
 from tests.scripts.checkout import Checkout
 
-RAN = "pytest ran:-m pytest -n 2 --dist loadfile --no-loadscope-reorder --max-worker-restart 1"
+RAN = "pytest ran:-m pytest -n 3 --dist loadfile --no-loadscope-reorder --max-worker-restart 1"
 FETCH_UV = "-m pip install --retries 0 --timeout 15 uv"
 
 
@@ -53,18 +54,20 @@ def test_dev_dependencies_are_added_to_a_runtime_installation(checkout: Checkout
 def test_a_missing_client_that_cannot_be_installed_does_not_stop_the_tests(
     checkout: Checkout,
 ) -> None:
-    (checkout.bin / "rebar3").unlink()
+    (checkout.bin / "chromium").unlink()
     code, output, errors = checkout.run("test.sh")
     assert (code, output) == (0, f"{RAN}\n")
-    assert "need rebar3 (Debian, Ubuntu: apt install rebar3)" in errors
+    assert "need chromium (Debian, Ubuntu: apt install chromium)" in errors
     assert "some tests need elixir" in errors
-    assert "some tests need a current Hex" in errors
+    assert "current Hex" not in errors
+    code, _, errors = checkout.run("test.sh", "--release")
+    assert (code, "some tests need a current Hex" in errors) == (0, True)
 
 
 def test_release_and_coverage_options_combine(checkout):
     _, output, _ = checkout.run("test.sh", "--cov", "--release", "-x")
     assert "--cov-branch" in output
-    assert output.endswith(" -m (release or hypothesis) and not long -n 3 -x\n")
+    assert output.endswith(" -m (release or hypothesis) and not long -x\n")
 
 
 def test_installed_hex_clients_are_reported_and_not_installed_again(checkout, tmp_path):
@@ -143,15 +146,20 @@ def test_selected_tests_install_no_programs(checkout, machine, arguments):
     ["", "-x tests/", "--ignore tests/bench", "--deselect=./tests/bench", "--install tests/bench"],
 )
 def test_other_runs_install_only_the_programs_of_the_default_tier(checkout, machine, arguments):
+    for program in programs.DEFAULT_TIER - {"mix"}:
+        (checkout.bin / program).unlink()
     assert checkout.run("test.sh", *arguments.split())[0] == 0
-    assert calls(machine)[0] == "nginx"
-    assert calls(machine)[-1] == "gleam minio-server kubernetes-helm kubernetes-client actionlint"
+    installed, *others = calls(machine)
+    assert set(installed.split()) == programs.DEFAULT_TIER - {"mix"}
+    assert all(
+        each.startswith(("policy", "systemctl", "invoke-rc.d", "update-rc.d")) for each in others
+    )
 
 
-def test_the_default_tier_installs_ip_for_its_network_namespaces(checkout, machine):
+def test_the_release_tier_installs_ip_for_its_network_namespaces(checkout, machine):
     (checkout.bin / "ip").unlink()
-    assert checkout.run("test.sh")[0] == 0
-    assert calls(machine)[0] == "nginx iproute2"
+    assert checkout.run("test.sh", "--release")[0] == 0
+    assert calls(machine)[0].startswith("nginx iproute2")
 
 
 @pytest.mark.parametrize("tier", ["--release", "--long"])
@@ -159,15 +167,18 @@ def test_slower_tiers_install_their_programs(checkout, machine, tier):
     assert checkout.run("test.sh", tier)[0] == 0
     assert any("buildah mmdebstrap" in each for each in calls(machine))
     assert "python3-venv" in calls(machine)
-    assert calls(machine)[-2] == "kubernetes-server etcd prometheus"
+    assert calls(machine)[-2] == (
+        "gleam minio-server kubernetes-helm kubernetes-client actionlint "
+        "kubernetes-server etcd prometheus"
+    )
     assert calls(machine)[-1].startswith("python=3.")
 
 
 @pytest.mark.parametrize("apt_exit", ["0", "100"])
 def test_new_services_are_neither_started_nor_enabled(checkout, machine, apt_exit):
-    code, _, errors = checkout.run("test.sh", APT_EXIT=apt_exit)
+    code, _, errors = checkout.run("test.sh", "--release", APT_EXIT=apt_exit)
     assert code == 0
-    assert ("nginx could not be installed" in errors) == (apt_exit != "0")
+    assert ("could not be installed; some tests need nginx" in errors) == (apt_exit != "0")
     assert calls(machine)[1:6] == [
         "policy 101",
         "policy for others 0",
@@ -183,6 +194,6 @@ def test_an_existing_service_policy_is_not_replaced(checkout, machine):
     policy = machine / "usr/sbin/policy-rc.d"
     policy.write_text("#!/bin/sh\nexit 0\n")
     policy.chmod(0o755)
-    checkout.run("test.sh")
+    checkout.run("test.sh", "--release")
     assert policy.read_text() == "#!/bin/sh\nexit 0\n"
     assert "systemctl stop nginx.service" in calls(machine)

@@ -4,14 +4,11 @@ import json
 import subprocess
 import sys
 
-import pytest
-
 from tests.hexhub.packages import package
-from tests.support.members import start, until
+from tests.support.members import start
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
-
-pytestmark = pytest.mark.release
 
 MEMBERS = 2500
 ADD_HISTORY = """

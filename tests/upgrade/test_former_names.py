@@ -5,15 +5,11 @@ from __future__ import annotations
 import json
 from contextlib import ExitStack
 
-import pytest
-
 from tests.end_to_end.test_mirror import mirroring
 from tests.hexhub.packages import package
-from tests.support.members import until
 from tests.support.node import RunningNode
+from tests.support.polling import until
 from tests.upgrade import releases
-
-pytestmark = pytest.mark.release
 
 
 def test_upgrade_withholds_deleted_names_and_lists_served_ones(tmp_path):

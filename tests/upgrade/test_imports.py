@@ -2,14 +2,10 @@
 
 import json
 
-import pytest
-
 from tests.hexhub.packages import Requirement, docs, package
 from tests.support.node import ROOT, RunningNode
 from tests.support.source_registry import FINGERPRINT, Registry
 from tests.upgrade import releases
-
-pytestmark = pytest.mark.release
 
 
 def test_import_into_an_old_hub_is_unverified_and_repaired_after_the_upgrade(tmp_path):

@@ -4,15 +4,11 @@ import json
 import sys
 from contextlib import ExitStack
 
-import pytest
-
 from tests.end_to_end.test_mirror import mirroring
 from tests.hexhub.packages import package
 from tests.support.locks import mix_lock
 from tests.support.node import ROOT, RunningNode, run
 from tests.upgrade import releases
-
-pytestmark = pytest.mark.release
 
 
 def hexhub(root, node, *arguments, **environment):

@@ -7,12 +7,11 @@ import pytest
 
 from tests.hexhub.packages import docs, package
 from tests.hexhub.sites.scim.directory import GROUP, PATCH, USER
-from tests.support.members import start, until
+from tests.support.members import start
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 from tests.upgrade.write import fill
-
-pytestmark = pytest.mark.release
 
 
 @pytest.fixture

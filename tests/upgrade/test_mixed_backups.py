@@ -26,12 +26,13 @@ from tests.end_to_end.test_disaster_recovery import StallingProxy
 from tests.end_to_end.traffic import sha256
 from tests.hexhub.packages import package
 from tests.support import members, node as nodes
-from tests.support.members import PATIENCE_S, MemberNode, until
+from tests.support.members import MemberNode
+from tests.support.polling import PATIENCE_S, until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 from tests.upgrade.write import PASSPHRASE, enable_controls, fill
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 URL = f"s3://{BUCKET}/backups"
 

@@ -11,8 +11,6 @@ from tests.upgrade.test_mixed_access_control import send
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 from tests.upgrade.write import fill
 
-pytestmark = pytest.mark.release
-
 PROJECT = "/api/orgs/acme/projects/shop"
 ACCEPTED = f"{PROJECT}/accepted-advisories/ACME-1"
 ADVISORY = {

@@ -3,14 +3,11 @@
 from contextlib import ExitStack
 from pathlib import Path
 
-import pytest
-
 from cluster import resync
-from tests.support.members import start, until
+from tests.support.members import start
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
-
-pytestmark = pytest.mark.release
 
 
 def test_a_member_leads_resynchronizes_and_is_downgraded_among_older_ones(tmp_path):

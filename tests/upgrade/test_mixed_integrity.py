@@ -3,14 +3,11 @@
 import json
 from pathlib import Path
 
-import pytest
-
 from tests.cluster.damage import change_value, state_file, zero_pages
-from tests.support.members import start, until
+from tests.support.members import start
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
-
-pytestmark = pytest.mark.release
 
 
 def check(node):

@@ -10,11 +10,10 @@ import pytest
 from hexhub.formats import registry as wire, signing_key
 from tests.end_to_end.test_mirror import mirroring
 from tests.ports import free_ports
-from tests.support.members import MemberNode, start, until
+from tests.support.members import MemberNode, start
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
-
-pytestmark = pytest.mark.release
 
 LONG_AGO = datetime(2024, 1, 1, tzinfo=UTC)
 PINE = "/packages/pine"

@@ -2,17 +2,14 @@
 
 from contextlib import ExitStack
 
-import pytest
-
 from tests.end_to_end.test_mirror import mirroring
 from tests.hexhub.packages import package
 from tests.support.locks import mix_lock
-from tests.support.members import start, until
+from tests.support.members import start
 from tests.support.node import RunningNode
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
-
-pytestmark = pytest.mark.release
 
 
 def finding_kinds(node, name):

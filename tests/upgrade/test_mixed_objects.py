@@ -5,12 +5,11 @@ import shutil
 
 import pytest
 
-from tests.support.members import start, until
+from tests.support.members import start
 from tests.support.packages import tarball
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
-
-pytestmark = pytest.mark.release
 
 
 @pytest.mark.parametrize("release", [pytest.param("fourth", marks=pytest.mark.long), "previous"])

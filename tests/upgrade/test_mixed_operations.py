@@ -1,13 +1,10 @@
 """Batched operations while one member still runs version 0.3.0."""
 
-import pytest
-
 from tests.end_to_end.test_operation_failover import publish_large_package, release_count
-from tests.support.members import start, until
+from tests.support.members import start
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
-
-pytestmark = pytest.mark.release
 
 
 def test_only_an_oversized_move_requires_a_completed_upgrade(tmp_path):

@@ -7,11 +7,11 @@ import pytest
 
 from tests.hexhub.packages import package
 from tests.support import members
-from tests.support.members import until
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 
 def assert_owner(cluster):

@@ -8,15 +8,12 @@ from contextlib import contextmanager, suppress
 from http.client import HTTPException
 from pathlib import Path
 
-import pytest
-
 from tests.hexhub.grants import MIX
-from tests.support.members import start, until
+from tests.support.members import start
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_mixed_access_control import send
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
-
-pytestmark = pytest.mark.release
 
 JOB_KEYS, TOKENS = 20_000, 4_000
 NAMES = "/repos/acme/names"

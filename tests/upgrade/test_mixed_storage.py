@@ -2,15 +2,12 @@
 
 from contextlib import ExitStack
 
-import pytest
-
 from tests.end_to_end.minio import Minio
 from tests.end_to_end.traffic import package
-from tests.support.members import start, until
+from tests.support.members import start
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
-
-pytestmark = pytest.mark.release
 
 
 def sharing(node):

@@ -3,14 +3,11 @@
 import json
 from contextlib import ExitStack
 
-import pytest
-
-from tests.support.members import MemberNode, start, until
+from tests.support.members import MemberNode, start
 from tests.support.packages import rebar3_project, tarball
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
-
-pytestmark = pytest.mark.release
 
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 

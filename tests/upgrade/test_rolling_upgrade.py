@@ -11,13 +11,12 @@ from hexhub.schema import schema
 from tests.end_to_end import balancers
 from tests.end_to_end.traffic import Traffic, sha256
 from tests.hexhub.packages import package
-from tests.support.members import start, until
+from tests.support.members import start
 from tests.support.node import ROOT
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_upgrade import check
 from tests.upgrade.write import fill
-
-pytestmark = pytest.mark.release
 
 
 def upgrade(node, members):

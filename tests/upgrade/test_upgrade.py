@@ -13,12 +13,13 @@ import pytest
 from click.testing import CliRunner
 
 from hexhub.cli import hexhub
-from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.clock import utc_now
+from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.schema import schema
 from tests.hexhub.packages import docs, package
-from tests.support.members import Members, start, until
+from tests.support.members import Members, start
 from tests.support.node import ROOT, RunningNode, run
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.raised import raise_numbers
 from tests.upgrade.write import ACKNOWLEDGED, HERE, MOVED_VERSIONS, PASSPHRASE, SECRET, fill
@@ -227,15 +228,12 @@ def base(request: pytest.FixtureRequest) -> Path:
 def bases(*in_ci: str) -> pytest.MarkDecorator:
     """Run a test from every earlier release. Those not named are in the `long` tier."""
     params = [
-        pytest.param(
-            commit, id=name, marks=pytest.mark.release if name in in_ci else pytest.mark.long
-        )
+        pytest.param(commit, id=name, marks=() if name in in_ci else pytest.mark.long)
         for name, commit in releases.ALL.items()
     ]
     return pytest.mark.parametrize("base", params, indirect=True)
 
 
-@pytest.mark.release
 @bases("second", "third", "fourth", "previous")
 def test_a_single_node_is_upgraded_in_place(base: Path, tmp_path: Path) -> None:
     folder = tmp_path / "node"

@@ -4,12 +4,11 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.support.members import MemberNode, start, until
+from tests.support.members import MemberNode, start
+from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 from tests.upgrade.write import fill
-
-pytestmark = pytest.mark.release
 
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 ADMIN_KEY = ("key", "create", "ops", "--user", "mara", "--permission", "admin")

@@ -13,9 +13,9 @@ from pathlib import Path
 
 from tests.hexhub.packages import package
 from tests.support.issuer import issuing_beside
-from tests.support.members import until
 from tests.support.node import RunningNode
 from tests.support.origins import Origin
+from tests.support.polling import until
 from tests.support.source_registry import Registry
 from tests.upgrade import releases
 from tests.upgrade.write import HERE, PASSPHRASE, SECRET

@@ -18,8 +18,6 @@ from cluster.files import free_bytes
 from cluster.settings import CACHE_SECONDS
 from tests.cluster.chaos.fleet import Clients, Fleet, Refused, Silent, fleet
 
-pytestmark = pytest.mark.release
-
 CHANGES = 30
 DISK_BYTES = 64 << 20
 EXIT_FATAL = 70

@@ -12,8 +12,7 @@ import pytest
 
 from tests.cluster.chaos.fleet import Clients, Fleet, Refused, Silent, fleet
 
-KILLS = 10
-RELEASE_KILLS = 30
+KILLS = 30
 LONG_KILLS = 200
 
 
@@ -50,9 +49,8 @@ async def kills(root: Path, count: int, members_count: int, seed: int) -> None:
         assert reads
 
 
-@pytest.mark.parametrize("count", [KILLS, pytest.param(RELEASE_KILLS, marks=pytest.mark.release)])
-async def test_kills_neither_lose_nor_duplicate_writes(tmp_path: Path, count: int) -> None:
-    await kills(tmp_path, count, 3, 1)
+async def test_kills_neither_lose_nor_duplicate_writes(tmp_path: Path) -> None:
+    await kills(tmp_path, KILLS, 3, 1)
 
 
 @pytest.mark.long
@@ -74,7 +72,7 @@ async def change_role(members: Fleet, chance: random.Random) -> bool:
 @pytest.mark.parametrize(
     ("voters", "count"),
     [
-        pytest.param(2, 8, marks=pytest.mark.release),
+        (2, 8),
         pytest.param(1, 40, marks=pytest.mark.long),
         pytest.param(3, 40, marks=pytest.mark.long),
     ],
@@ -98,7 +96,6 @@ async def test_kills_during_role_changes_lose_nothing(tmp_path: Path, voters: in
         assert len({frozenset((m["name"], m["replica"]) for m in one) for one in seen}) == 1
 
 
-@pytest.mark.release
 async def test_a_frozen_replica_blocks_no_write_snapshot_or_revocation(tmp_path: Path) -> None:
     async with fleet(tmp_path, 1, replicas=1) as members:
         members.running["r0"].send_signal(signal.SIGSTOP)

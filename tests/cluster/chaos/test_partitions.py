@@ -131,7 +131,6 @@ async def test_each_kind_of_partition_in_sequence(tmp_path: Path, kind: Kind) ->
         await flap(fleet, net, clients, 2)
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("leads", [True, False], ids=["leader", "follower"])
 @pytest.mark.parametrize("way", ["off", "deaf"])
 @every_kind
@@ -144,7 +143,6 @@ async def test_a_partitioned_member_serves_only_local_reads(
         await cut_and_mend(fleet, net, clients, change, back, leads=leads, seconds=ANSWER_SECONDS)
 
 
-@pytest.mark.release
 @every_kind
 async def test_a_flapping_link_loses_no_writes(tmp_path: Path, kind: Kind) -> None:
     async with cluster(tmp_path, kind) as (fleet, net, clients):

@@ -26,7 +26,10 @@ def run_all(first: int, last: int) -> Counter[str]:
     return counts
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
+@pytest.mark.parametrize(
+    "first",
+    [0, *(pytest.param(first, marks=pytest.mark.release) for first in range(CHUNK, SEEDS, CHUNK))],
+)
 def test_no_schedule_breaks_a_promise(first: int) -> None:
     counts = run_all(first, first + CHUNK)
     happened = {"acknowledged", "crash", "partition", "snapshot", "read", "settled", "add", "rem"}

@@ -47,6 +47,7 @@ def test_a_publish_is_shown_live(page: Page, hub: Filled) -> None:
     expect(firefly).to_contain_text("by mara")
 
 
+@pytest.mark.smoke
 def test_package_page_links_work(page: Page) -> None:
     page.goto("/packages/lantern")
     expect(page.locator("article.prose strong")).to_have_text("Elixir")

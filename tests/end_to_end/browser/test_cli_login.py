@@ -14,8 +14,6 @@ from tests.support import provider
 from tests.support.issuer import issuing_beside
 from tests.support.node import COMMAND_S, ROOT, RunningNode, run
 
-pytestmark = pytest.mark.release
-
 HEXHUB = [sys.executable, "-m", "hexhub"]
 
 

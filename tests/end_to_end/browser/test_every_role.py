@@ -17,8 +17,6 @@ from tests.end_to_end.browser.roles_hub import ROLES, RolesHub
 from tests.end_to_end.browser.tabs import Shown
 from tests.support.node import PASSWORD
 
-pytestmark = pytest.mark.release
-
 EXEMPT = {
     "GET /first-run": "exists only while the hub has no administrator",
     "POST /first-run": "exists only while the hub has no administrator",

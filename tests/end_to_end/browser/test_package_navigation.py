@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import pytest
 from playwright.sync_api import expect
-
-pytestmark = pytest.mark.release
 
 
 def test_controls_work_without_javascript_on_mobile(window):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-import pytest
 from playwright.sync_api import Page
 
 from tests.end_to_end.blocking_proxy import default_proxy
@@ -95,7 +94,6 @@ end
 """
 
 
-@pytest.mark.release
 def test_mix_publishes_and_fetches_with_its_setup_snippet(
     page: Page, hub: Filled, tmp_path: Path
 ) -> None:

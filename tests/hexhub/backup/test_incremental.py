@@ -339,6 +339,7 @@ async def test_a_displaced_run_neither_commits_nor_deletes(site, monkeypatch, ri
 
 @pytest.mark.parametrize("successor", ["same process", "other member"])
 @pytest.mark.parametrize("retried", [False, True])
+@pytest.mark.release
 async def test_a_late_deletion_never_damages_a_later_backup(site, monkeypatch, successor, retried):
     await site.back_up()
     with site.hub.store.view() as view:
@@ -376,6 +377,7 @@ async def test_a_late_deletion_never_damages_a_later_backup(site, monkeypatch, s
 
 
 @pytest.mark.parametrize("request_name", ["write_manifest", "write_intent"])
+@pytest.mark.release
 async def test_a_late_manifest_is_restorable_and_does_not_block_pruning(
     site, monkeypatch, request_name
 ):

@@ -6,6 +6,7 @@ import subprocess
 from collections.abc import Iterator
 
 import click
+import pytest
 
 from hexhub.cli import hexhub
 from hexhub.cli.manual import render_man_page
@@ -30,6 +31,7 @@ def test_every_command_and_option_is_on_the_page() -> None:
     assert "130 interrupted" in page
 
 
+@pytest.mark.release
 def test_roff_takes_the_page() -> None:
     require("groff")
     done = subprocess.run(

@@ -143,6 +143,7 @@ async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, ne
                 assert (await offline.hub.nobody.get("/tarballs/oak-1.0.0.tar")).status == 200
 
 
+@pytest.mark.release
 def test_the_manual_verifies_an_attestation_offline(tmp_path, new):
     for program in ("jq", "openssl"):
         require(program)

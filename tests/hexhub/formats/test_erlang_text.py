@@ -203,6 +203,7 @@ HOSTILE = {
 
 
 @pytest.mark.parametrize("name", HOSTILE)
+@pytest.mark.release
 def test_a_hostile_file_of_full_size_is_malformed(name: str) -> None:
     with pytest.raises(Malformed) as caught:
         parse_config(HOSTILE[name])

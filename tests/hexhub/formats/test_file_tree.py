@@ -362,6 +362,7 @@ BOMBS = {
 
 
 @pytest.mark.parametrize("name", BOMBS)
+@pytest.mark.release
 def test_a_bomb_is_refused_in_little_memory(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(file_tree, "ENTRIES_MAX", 10_000)  # for the time that this test takes
     parts, why = BOMBS[name]

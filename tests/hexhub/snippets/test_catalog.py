@@ -153,6 +153,7 @@ def test_copyable_commands_come_from_the_catalog():
 
 
 @pytest.mark.parametrize("anonymous_read", ["true", "false"])
+@pytest.mark.release
 async def test_the_api_examples_succeed(tmp_path, anonymous_read):
     require("curl")
     async with hubs.running(tmp_path, anonymous_read=anonymous_read) as hub:

@@ -22,6 +22,8 @@ from tests.hexhub.storage.buckets import probe
 from tests.ports import free_port
 from tests.support.clock import ManualClock
 
+pytestmark = pytest.mark.release
+
 READ, WRITE, DELETE, LIST = "s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket"
 NAMED_HOST = {"AWS_S3_HOST": "s3.test", "AWS_S3_PATH_STYLE": "false"}
 

@@ -85,6 +85,7 @@ LONG = ("--max-examples", "2", "--phases", "examples,coverage,fuzzing")
     "amount",
     [pytest.param(SHORT, id="short"), pytest.param(LONG, id="long", marks=pytest.mark.long)],
 )
+@pytest.mark.release
 async def test_a_node_answers_as_described_whatever_it_is_asked(
     tmp_path: Path, amount: tuple[str, ...]
 ) -> None:

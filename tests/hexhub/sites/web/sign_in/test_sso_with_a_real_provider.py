@@ -19,6 +19,8 @@ from tests.hexhub.browser import FORM, Browser, Page
 from tests.hexhub.hubs import Answer
 from tests.support.real_provider import RealProvider, installed, sign_in_there
 
+pytestmark = pytest.mark.release
+
 CALLBACK = "http://localhost:4000/login/sso/callback"
 
 

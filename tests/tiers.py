@@ -1,0 +1,81 @@
+"""Assigns tests to tiers by what they start. CONTRIBUTING.md describes the tiers."""
+
+from pathlib import Path
+
+import pytest
+from hypothesis import settings
+
+from tests import programs
+
+ROOT = Path(__file__).parents[1]
+DEFAULT = "(smoke or not release) and not long"
+"""The marker expression in pyproject.toml."""
+RELEASE_DIRECTORIES = (
+    "tests/end_to_end/browser/",
+    "tests/aged_hub/",
+    "tests/operator_model/",
+    "tests/end_to_end/",
+    "tests/deploy/",
+    "tests/cluster/chaos/",
+    "tests/upgrade/",
+    "tests/bench/",
+    "tests/scripts/",
+)
+"""These tests start nodes, clients or scripts. They run first, so that none is left at the end."""
+ORDER = (*RELEASE_DIRECTORIES, "tests/hexhub/access_model/", "tests/cluster/", "")
+TIMEOUTS_S = {"long": 3600, "release": 900}
+
+
+def _starts_processes(path):
+    path = Path(path).absolute()
+    return any(path.is_relative_to(ROOT / each) for each in RELEASE_DIRECTORIES)
+
+
+def _is_default_run(config):
+    return config.getoption("markexpr") == DEFAULT
+
+
+def pytest_configure(config):
+    """A path in a release directory selects its tests, which the default tier would leave out."""
+    paths = [each.partition("::")[0] for each in config.args]
+    if _is_default_run(config) and any(map(_starts_processes, paths)):
+        config.option.markexpr = "not long"
+
+
+def pytest_ignore_collect(collection_path, config):
+    """Importing the modules that have no test in the default tier would take seconds."""
+    if not (_is_default_run(config) and collection_path.match("test_*.py")):
+        return None
+    is_unused = (
+        _starts_processes(collection_path) and "mark.smoke" not in collection_path.read_text()
+    )
+    return is_unused or None
+
+
+def pytest_itemcollected(item):
+    if item.nodeid.startswith(RELEASE_DIRECTORIES):
+        item.add_marker(pytest.mark.release)
+    for tier, seconds in TIMEOUTS_S.items():
+        if item.get_closest_marker(tier) and not item.get_closest_marker("timeout"):
+            item.add_marker(pytest.mark.timeout(seconds))
+
+
+def pytest_collection_modifyitems(config, items):
+    items.sort(key=lambda item: next(n for n, at in enumerate(ORDER) if item.nodeid.startswith(at)))
+    if _is_default_run(config):
+        for test in {getattr(item, "obj", None) for item in items}:
+            _draw_fewer_examples(test)
+
+
+def _draw_fewer_examples(test):
+    """A quarter of a property's examples. The release tier runs them all."""
+    drawn = getattr(test, "_hypothesis_internal_use_settings", None)
+    if drawn is not None:
+        count = max(10, drawn.max_examples // 4)
+        test._hypothesis_internal_use_settings = settings(drawn, max_examples=count)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    markers = {each.name for each in item.iter_markers()}
+    programs.in_default_tier = "smoke" in markers or not markers & {"release", "long"}
