@@ -43,7 +43,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub.counters.task()
     yield download_totals.task(store, now)
     yield audit_chain.task(store)
-    yield from table_integrity.tasks(hub.node, hub.reopen, hub.clock)
+    yield from table_integrity.tasks(hub.node, hub.reopen)
     yield Eraser(
         store,
         hub.storage,

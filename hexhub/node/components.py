@@ -52,13 +52,11 @@ VERSIONS = (
 )
 
 
-async def open_storage(
-    config: Config, clock: Clock = SYSTEM_CLOCK
-) -> LocalStorage | S3Storage | HybridStorage:
+async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStorage:
     """Open the backend selected by STORAGE_TYPE. Raises CannotStart for a misconfigured bucket."""
     if config.storage_type == "local":
         return await _open_local(config)
-    bucket = await open_bucket(config, clock)
+    bucket = await open_bucket(config)
     if config.storage_type == "s3":
         return bucket
     local = await _open_local(config)
@@ -72,7 +70,7 @@ def _cache_spool(config: Config) -> Spool:
     return Spool(config.data_dir / "spool-cache")
 
 
-async def open_bucket(config: Config, clock: Clock) -> MemberBucket:
+async def open_bucket(config: Config, clock: Clock = SYSTEM_CLOCK) -> MemberBucket:
     """Open the bucket and test its permissions. Raises CannotStart if it is misconfigured."""
     bucket = await MemberBucket.connect(bucket_of(config), clock)
     bucket.redirects = config.s3_redirect
@@ -179,11 +177,12 @@ async def open_member_storage(config: Config, node: Node, spool: Spool, clock: C
         if config.storage_type == "hybrid" and _cluster_uses_disks(node):
             # Moves the cache to a subdirectory; see `_open_local`.
             (config.storage_path / MARKERS).mkdir(parents=True, exist_ok=True)
-        storage = adapt(await open_storage(config, clock))
+        storage = adapt(await open_storage(config))
         if isinstance(storage, HybridStorage):
             storage.reserve = _reserve(config, node, clock)
     if isinstance(storage, S3Storage | HybridStorage):
         shared = storage.bucket if isinstance(storage, HybridStorage) else storage
+        shared.clock = clock  # a custom backend replaces `open_storage`, whose arguments are fixed
         shared.may_sweep = partial(_may_sweep_bucket, node)
         return storage
     if not node.clustered or not isinstance(storage, LocalStorage):

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import random
+import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
 from cluster import ClusterError, Member, Node, damaged_tables
-from hexhub.clock import Clock
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.task_runner import Task
 
@@ -19,7 +19,7 @@ POLL_S = 300.0
 FIRST_S = 60.0
 
 
-def tasks(node: Node, reopen: asyncio.Event, clock: Clock) -> Iterator[Task]:
+def tasks(node: Node, reopen: asyncio.Event) -> Iterator[Task]:
     """The tasks of every node. Setting `reopen` closes and opens the tables."""
     integrity = node.integrity
 
@@ -27,7 +27,7 @@ def tasks(node: Node, reopen: asyncio.Event, clock: Clock) -> Iterator[Task]:
         if integrity.damage:
             reopen.set()
 
-    step = partial(_check_if_due, node, clock)
+    step = partial(_check_if_due, node)
     first_s = random.uniform(FIRST_S, 2 * FIRST_S)  # members that start together share one check
     yield Task("table_check", step, POLL_S, initial_delay_s=first_s, retry_s=POLL_S)
     yield Task("snapshot_check", integrity.verify_snapshot, INTERVAL_S, initial_delay_s=FIRST_S)
@@ -41,9 +41,9 @@ async def check(node: Node) -> None:
         raise ClusterError(f"the tables of this node were not checked: {reason}")
 
 
-async def _check_if_due(node: Node, clock: Clock) -> None:
+async def _check_if_due(node: Node) -> None:
     """The leader starts the comparisons. Another node does so only if the leader's are absent."""
-    age = abs(clock.timestamp() - node.integrity.compared_at)
+    age = abs(time.time() - node.integrity.compared_at)
     unchecked = node.settings.name in node.integrity.not_compared
     if unchecked or age > (INTERVAL_S - POLL_S if node.leading else INTERVAL_S + 2 * POLL_S):
         await check(node)

@@ -26,6 +26,7 @@ USES_SYSTEM_TIME = {
     "http/response_cache/lookup.py": "runs in reader processes",
     "storage/local.py": "compares with file times",
     "tasks/garbage_collection.py": "compares with file times",
+    "tasks/table_integrity.py": "compares with the store's time",
 }
 PATCHED_CONSTANTS = {
     # Commands have no hub.
