@@ -148,7 +148,7 @@ def test_scaling_below_the_quorum_is_refused(run, render, installed):
     assert render("{replicas: 1, confirmScaleDown: true}", *existing)
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0"])
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0", "0.4.0"])
 def test_new_defaults_apply_with_the_values_of_a_release(run, tmp_path, released_charts, version):
     """`helm upgrade --reuse-values` replaces the chart's defaults with the installed values."""
     chart = shutil.copytree(CHART, tmp_path / "chart")

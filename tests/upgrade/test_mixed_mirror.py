@@ -68,7 +68,7 @@ def has_lists(node):
     return b"hexhub_mirror_lists_current 1.0" in node.request("GET", "/metrics").body
 
 
-@pytest.mark.parametrize("release", [pytest.param("fourth", marks=pytest.mark.long), "previous"])
+@pytest.mark.parametrize("release", ["fourth", "previous"])
 def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, release):
     key = tmp_path / "upstream.pem"
     key.write_bytes(signing_key.public_key_pem(upstream.key))

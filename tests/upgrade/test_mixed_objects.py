@@ -12,7 +12,7 @@ from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
 
 
-@pytest.mark.parametrize("release", [pytest.param("fourth", marks=pytest.mark.long), "previous"])
+@pytest.mark.parametrize("release", ["fourth", "previous"])
 def test_each_version_backfills_objects_from_the_other(tmp_path, release):
     root = releases.check_out(releases.ALL[release])
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")

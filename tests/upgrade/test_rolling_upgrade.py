@@ -86,7 +86,7 @@ def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):
 @pytest.mark.parametrize(
     ("release", "old_schema"),
     [
-        pytest.param(releases.THIRD, 2, id="0.2.0", marks=pytest.mark.long),
+        pytest.param(releases.THIRD, 2, id="0.2.0"),
         pytest.param(releases.FOURTH, 3, id="0.3.0"),
         pytest.param(releases.FIFTH, 4, id="0.4.0"),
     ],

@@ -234,7 +234,7 @@ def bases(*in_ci: str) -> pytest.MarkDecorator:
     return pytest.mark.parametrize("base", params, indirect=True)
 
 
-@bases("second", "third", "fourth", "previous")
+@bases(*releases.ALL)
 def test_a_single_node_is_upgraded_in_place(base: Path, tmp_path: Path) -> None:
     folder = tmp_path / "node"
     folder.mkdir()
@@ -270,12 +270,12 @@ def _everywhere(members: Members, key: str, written: list[str]) -> None:
         assert inner.body == package("inner")
 
 
-@bases("fourth", "previous")
+@bases("third", "fourth", "previous")
 def test_a_rolling_upgrade_replicates_writes_and_revocations(base: Path, tmp_path: Path) -> None:
     _upgrade(tmp_path, base, ROOT)
 
 
-@bases("previous")
+@bases("fourth", "previous")
 def test_a_rolling_upgrade_to_incremented_format_versions(base: Path, tmp_path: Path) -> None:
     _upgrade(tmp_path, base, raise_numbers(tmp_path / "tomorrow"))
 
