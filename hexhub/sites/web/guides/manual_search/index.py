@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import sqlite3
+import weakref
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
@@ -59,6 +60,7 @@ class Index:
         for _, section in self.sections:
             self.words.update(split_words(f"{section.title} {section.text}"))
         self._connection = sqlite3.connect(":memory:", check_same_thread=False)
+        weakref.finalize(self, self._connection.close)  # Python 3.13 warns about an open one
         self._connection.executescript(TABLES)
         with self._connection:
             self._connection.executemany(
