@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 import pytest
+import pytest_asyncio
 from hypothesis import given, strategies as st
 
 from hexhub.search import Query
@@ -34,6 +35,15 @@ def test_a_broken_time_is_left_out() -> None:
 
 @pytest.fixture
 async def shelf(hub: TestHub, mara: Person) -> TestHub:
+    return await fill(hub, mara)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def shared_shelf(module_hub: TestHub, module_mara: Person) -> TestHub:
+    return await fill(module_hub, module_mara)
+
+
+async def fill(hub: TestHub, mara: Person) -> TestHub:
     wants = {"jason": Requirement("~> 1.0")}
     for tar in (
         tarball("jason", "1.0.0", {"a": b"a"}, description="A fast JSON parser"),
@@ -73,9 +83,10 @@ async def shelf(hub: TestHub, mara: Person) -> TestHub:
         ("updated_after:2999-01-01", set()),
     ],
 )
-async def test_packages_are_found(shelf: TestHub, text: str, found: set[str]) -> None:
-    today = shelf.hub.now().date()
-    hits = await shelf.hub.search.packages.find(["hexpm"], Query.parse(text), "name", today)
+@pytest.mark.asyncio(loop_scope="module")
+async def test_packages_are_found(shared_shelf: TestHub, text: str, found: set[str]) -> None:
+    hub = shared_shelf.hub
+    hits = await hub.search.packages.find(["hexpm"], Query.parse(text), "name", hub.now().date())
     assert {hit.name for hit in hits} == found
 
 

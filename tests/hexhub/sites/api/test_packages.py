@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 import msgspec
 import pytest
+import pytest_asyncio
 
 from hexhub.domain.catalog import downloads
 from hexhub.schema import Package
@@ -26,6 +27,15 @@ async def found(who: Person, search: str = "", more: str = "", base: str = "/api
 
 @pytest.fixture
 async def shelf(hub: TestHub, mara: Person) -> Person:
+    return await fill(hub, mara)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def shared_shelf(module_hub: TestHub, module_mara: Person) -> Person:
+    return await fill(module_hub, module_mara)
+
+
+async def fill(hub: TestHub, mara: Person) -> Person:
     """Three public packages and one private one."""
     for tar in (
         package("acorn", description="Seeds of oaks", build_tools=("rebar3",)),
@@ -75,8 +85,9 @@ async def shelf(hub: TestHub, mara: Person) -> Person:
         ("updated_after:2999-01-01T00:00:00+02:00 name:oak", ["oak"]),
     ],
 )
-async def test_the_search_language(shelf: Person, search: str, names: list[str]) -> None:
-    assert await found(shelf, search) == names
+@pytest.mark.asyncio(loop_scope="module")
+async def test_the_search_language(shared_shelf: Person, search: str, names: list[str]) -> None:
+    assert await found(shared_shelf, search) == names
 
 
 async def test_extra_metadata_is_searched_by_containment(hub: TestHub, shelf: Person) -> None:
