@@ -42,6 +42,13 @@ def pytest_configure(config):
         config.option.markexpr = "not long"
 
 
+def pytest_terminal_summary(terminalreporter, config):
+    if _is_default_run(config):
+        terminalreporter.write_line(
+            "This was the default tier. For the release tier, add --release."
+        )
+
+
 def pytest_ignore_collect(collection_path, config):
     """Importing the modules that have no test in the default tier would take seconds."""
     if not (_is_default_run(config) and collection_path.match("test_*.py")):

@@ -63,7 +63,7 @@ class ManualClock(Clock):
     def advance(self, seconds):
         """Jump, as after a suspension: a periodic task becomes due once. Any thread may call it."""
         self._ahead_s += seconds
-        self._advanced_s += max(seconds, 0)
+        self._advanced_s += max(seconds, 0) + 1e-6  # rounding must not leave a deadline ahead
         self._reschedule()
         self.moved()
 

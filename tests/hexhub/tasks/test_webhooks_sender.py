@@ -279,12 +279,13 @@ async def test_a_test_does_not_wait_until_a_receiver_has_rested(
     hub.clock.stop()
     made = await added(hub, inbox)
     inbox.answers = [Response(status=500)]
-    async with sending(hub, "127.0.0.1"):
+    async with sending(hub, "127.0.0.1") as sender:
         await publish(mara, "1.0.0")
         await hub.run_until_idle()
         await settled(hub, 1)
         await publish(mara, "1.1.0")
         await hub.run_until_idle()
+        await eventually(lambda: not sender._work)  # deliveries outlive the task's run
         assert len(inbox.messages) == 1
         await hub.hub.store.transact(
             webhooks.queue_test_event, OPERATOR, "acme", made.id, hub.hub.now()

@@ -95,6 +95,7 @@ async def test_signed_checksum_decides_even_against_an_earlier_pin(world):
     assert (await world.get(f"{RELEASES[1:]}/{LINUX}")).body == LINUX.encode()
 
 
+@pytest.mark.release
 @pytest.mark.mix
 async def test_installer_uses_the_cache_directory_of_an_old_elixir_make(world):
     package = nif_package(f"{world.origin.url}/acme/fast", file="checksum.exs")
