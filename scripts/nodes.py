@@ -28,6 +28,7 @@ HOME = ROOT / "data"
 
 START_S = 60.0
 STOP_S = 35.0
+BANNER_S = 30.0
 POLL_S = 0.02
 PROBE_S = 5.0
 JOIN_S = 300.0
@@ -99,6 +100,8 @@ def start(config: Config) -> int:
     _pid_file(config.data_dir).write_text(f"{process.pid}\n")
     try:
         running = _wait_until_live(process)
+        if running is not None and not config.clustering_enabled:
+            _wait_for_banner(process, running, log, before)
     except KeyboardInterrupt:
         process.terminate()
         return 130
@@ -128,6 +131,18 @@ def _wait_until_live(process: subprocess.Popen[bytes]) -> RunningNode | None:
                 return running
         time.sleep(POLL_S)
     return None
+
+
+def _wait_for_banner(
+    process: subprocess.Popen[bytes], running: RunningNode, log: Path, offset: int
+) -> None:
+    """A node is live before its tables are ready. Only then does it create the first-run link."""
+    deadline = time.monotonic() + BANNER_S
+    while process.poll() is None and time.monotonic() < deadline:
+        if any(line.startswith("HexHub ") for line in _read_log_from(log, offset)):
+            _http_status(running, "/health/live")  # it responds after printing the last line
+            return
+        time.sleep(POLL_S)
 
 
 def _report_failed_start(config: Config, process: subprocess.Popen[bytes], lines: list[str]) -> int:

@@ -74,6 +74,8 @@ class Health(BaseHTTPRequestHandler):
         sick = "FAKE_SICK" in os.environ and self.path == "/health/ready"
         self.send_response(503 if sick else 200)
         self.end_headers()
+        if os.environ.pop("FAKE_LATE_BANNER", None):
+            threading.Timer(0.5, greet).start()
     def log_message(self, *_):
         print('{{"event": "request"}}')
 
@@ -97,8 +99,12 @@ class Control(Health):
 
 server = HTTPServer((config.host, config.port), Health)
 config.data_dir.mkdir(parents=True, exist_ok=True)
-print("HexHub greets, with the link in", config.data_dir / "first-run", flush=True)
-(config.data_dir / "first-run").write_text("http://link\\n")
+def greet():
+    (config.data_dir / "first-run").write_text("http://link\\n")
+    print("HexHub greets, with the link in", config.data_dir / "first-run", flush=True)
+
+if "FAKE_LATE_BANNER" not in os.environ:
+    greet()
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])  # until it can withdraw
 os.chdir(config.data_dir)
 Path("admin.sock").unlink(missing_ok=True)

@@ -137,6 +137,12 @@ def test_a_fresh_checkout_reports_no_running_nodes(checkout: Checkout) -> None:
     assert checkout.pip_calls() == []
 
 
+def test_start_prints_the_first_run_link_of_a_node_that_is_live_before_it_is_ready(checkout):
+    code, output, _ = checkout.run("cluster.sh", "start", "--detach", FAKE_LATE_BANNER="1")
+    assert checkout.run("cluster.sh", "stop")[0] == 0
+    assert (code, output.splitlines()[0]) == (0, "HexHub greets, with http://link")
+
+
 def test_a_detached_node_starts_appears_in_status_and_stops(checkout: Checkout) -> None:
     code, output, _ = checkout.run("cluster.sh", "start", "--detach")
     data = checkout.root / "data" / "hex_hub1"
