@@ -66,7 +66,7 @@ class MemberNode(RunningNode):
         """Whether it would take writes, and knows `count` members that answer."""
         state = self.state()
         members = [each for each in state.get("members", []) if each["reachable"]]
-        return bool(state.get("quorum")) and len(members) == count
+        return bool(state.get("quorum")) and len(members) == count and self.has_tables()
 
 
 class Members:

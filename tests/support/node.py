@@ -175,10 +175,16 @@ class RunningNode:
         try:
             if self.request("GET", "/health/live").status != 200:
                 return False
-            waits = b"not part of a cluster yet" in self.request("GET", "/health/ready").body
         except (OSError, http.client.HTTPException):
             return False
-        return not waits or "CLUSTERING_ENABLED" in self.environment
+        return "CLUSTERING_ENABLED" in self.environment or self.has_tables()
+
+    def has_tables(self) -> bool:
+        """Whether its hub has replaced the startup server, which already reports a quorum."""
+        try:
+            return b"not part of a cluster yet" not in self.request("GET", "/public_key").body
+        except (OSError, http.client.HTTPException):
+            return False
 
     def stop(self) -> int:
         """End the process by SIGTERM and return its exit code; one that does not end is killed."""
