@@ -11,11 +11,16 @@ fail() {
   exit 1
 }
 
-# Prints the path of Python 3.11 or newer. Runs each candidate, because it may be a broken shim.
+# Runs the program, because it may be a broken shim.
+is_supported_python() { "$1" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; }
+
+has_venv_module() { "$1" -c 'import venv, ensurepip' 2>/dev/null; }
+
+# Prints the path of Python 3.11 or newer.
 find_python() {
   local name
   for name in ${PYTHON:-} python3.11 python3.12 python3.13 python3.14 python3.15 python3 python; do
-    if "$name" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+    if is_supported_python "$name"; then
       command -v "$name"
       return
     fi
@@ -87,7 +92,7 @@ make_venv() {
     printf '%s\n' "$ROOT" >"$VENV/.place"
     return
   fi
-  "$python" -c 'import venv, ensurepip' 2>/dev/null ||
+  has_venv_module "$python" ||
     fail "$python has no venv module: install it (Debian, Ubuntu: apt install python3-venv) and start again"
   say "Creating .venv with $python …"
   local output

@@ -50,16 +50,15 @@ while :; do
   esac
   shift
 done
-ensure_installed dev
-if [ -n "$install" ] || ! selects_tests "$@"; then
-  install_test_programs "$tier"
-fi
+selects_tests "$@" || install=true
+install_test_environment "$install"
+[ -z "$install" ] || install_test_programs "$tier"
 select_mix
 cd -- "$ROOT"
 use_memory
 unset PYTHONDONTWRITEBYTECODE # cached bytecode halves the startup time of test nodes
-# Three workers keep two cores busy while tests wait for elections. Each file stays on one worker
+# Four workers keep two cores busy while tests wait for elections. Each file stays on one worker
 # to share its fixtures. The last -n wins: pass `-n 0` to debug. A crashed worker restarts only
 # once, because it reruns its file and would crash again.
-exec "$VENV/bin/python" -m pytest -n 3 --dist loadfile --no-loadscope-reorder --max-worker-restart 1 \
+exec "$VENV/bin/python" -m pytest -n 4 --dist loadfile --no-loadscope-reorder --max-worker-restart 1 \
   ${options[@]+"${options[@]}"} "$@"

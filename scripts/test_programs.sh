@@ -17,6 +17,19 @@ PROGRAMS_DIR=${PROGRAMS_DIR:-$VENV/programs}
 export PATH="$PATH:$PROGRAMS_DIR/bin"
 export OLDEST_MIX_HOME="$PROGRAMS_DIR/mix" CURRENT_MIX_HOME="$PROGRAMS_DIR/mix-current"
 
+# install_test_environment [true]: with `true`, it may install Debian's venv module.
+# Creates .venv with the system's Python, unless PYTHON names another. Distributions build it with
+# profile-guided optimization, as the image's is, and version managers by default do not: the tests
+# take a sixth longer on theirs. Debian 12's is also the oldest Python that HexHub supports.
+install_test_environment() {
+  local system=${DPKG_ROOT:-}/usr/bin/python3
+  if [ -z "${PYTHON:-}" ] && [ ! -x "$VENV/bin/python" ] && is_supported_python "$system"; then
+    [ -z "${1:-}" ] || has_venv_module "$system" || install_apt_programs ensurepip:python3-venv
+    ! has_venv_module "$system" || local PYTHON=$system
+  fi
+  ensure_installed dev
+}
+
 # install_test_programs default|release
 install_test_programs() {
   install_apt_programs "${APT_PROGRAMS[@]}"

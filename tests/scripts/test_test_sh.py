@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from tests import programs
 from tests.scripts.checkout import Checkout
 
-RAN = "pytest ran:-m pytest -n 3 --dist loadfile --no-loadscope-reorder --max-worker-restart 1"
+RAN = "pytest ran:-m pytest -n 4 --dist loadfile --no-loadscope-reorder --max-worker-restart 1"
 FETCH_UV = "-m pip install --retries 0 --timeout 15 uv"
 
 
@@ -17,6 +18,7 @@ FETCH_UV = "-m pip install --retries 0 --timeout 15 uv"
 def checkout(tmp_path: Path) -> Checkout:
     copy = Checkout(tmp_path)
     copy.put_on_path("python3.11")
+    copy.environ["DPKG_ROOT"] = str(tmp_path / "machine")
     for program in ("rebar3", "chromium", "nginx", "haproxy", "caddy", "faketime"):
         copy.put_on_path(program)
     for program in ("curl", "git", "jq", "npm", "openssl", "groff", "systemd-analyze", "ip"):
@@ -49,6 +51,21 @@ def test_dev_dependencies_are_added_to_a_runtime_installation(checkout: Checkout
         FETCH_UV,
         "-m pip install -c constraints.txt -e .[dev]",
     ]
+
+
+@pytest.mark.parametrize(
+    ("variables", "chosen"),
+    [({}, "machine/usr/bin/python3"), ({"PYTHON": "python3.11"}, "bin/python3.11")],
+)
+def test_the_system_python_is_preferred_unless_another_is_named(
+    checkout, tmp_path, variables, chosen
+):
+    system = tmp_path / "machine/usr/bin/python3"
+    system.parent.mkdir(parents=True)
+    shutil.copy(checkout.bin / "python3.11", system)
+    code, _, errors = checkout.run("test.sh", **variables)
+    assert code == 0
+    assert f"Creating .venv with {tmp_path / chosen} " in errors
 
 
 def test_a_missing_client_that_cannot_be_installed_does_not_stop_the_tests(
@@ -114,7 +131,6 @@ def machine(checkout, tmp_path):
     for home in ("mix", "mix-current"):
         (tmp_path / "programs" / home / "archives").mkdir(parents=True)
     checkout.environ |= {
-        "DPKG_ROOT": str(root),
         "CALLS": str(root / "calls"),
         "PROGRAMS_DIR": str(tmp_path / "programs"),
     }
