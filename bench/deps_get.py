@@ -58,7 +58,7 @@ class Project:
             shutil.rmtree(each, ignore_errors=True)
         if not locked:
             (self._path / "mix.lock").unlink(missing_ok=True)
-        mix, key = Mix(self._home), str(self._public_key)
+        mix, key = Mix(self._home, {"ERL_FLAGS": ""}), str(self._public_key)
         mix.run(self._path, "hex.repo", "set", "hexpm", "--url", url, "--public-key", key)
         began = time.monotonic()
         mix.run(self._path, "deps.get")

@@ -10,6 +10,9 @@ import pytest
 DEFAULT_TIER = frozenset({"git", "chromium", "mix"})
 """The programs that scripts/test_programs.sh installs for the default tier."""
 
+FRUGAL_ERLANG = {"ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"}
+"""By default, Erlang's idle schedulers spin, which takes CPU time from the other tests."""
+
 in_default_tier = False
 """Whether the current test belongs to the default tier."""
 

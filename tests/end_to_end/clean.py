@@ -20,6 +20,7 @@ from cryptography.hazmat.primitives.hashes import SHA512
 from hexhub.formats import signing_key
 from tests.end_to_end.blocking_proxy import default_proxy
 from tests.end_to_end.mix import mix_home
+from tests.programs import FRUGAL_ERLANG
 from tests.support.node import ROOT, Output, run
 from tests.support.own_network import with_hosts
 
@@ -74,6 +75,7 @@ class Machine:
             "HOME": str(home),
             "LANG": "C.UTF-8",
             "TERM": "dumb",
+            **FRUGAL_ERLANG,
             **variables,
         }
 

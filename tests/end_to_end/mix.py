@@ -64,6 +64,7 @@ class Mix:
             "HOME": str(home),
             "LANG": "C.UTF-8",
             "TERM": "dumb",
+            **programs.FRUGAL_ERLANG,
             "MIX_HOME": mix_home(),
             "HEX_HOME": str(self.hex_home),
             **default_proxy().environment,

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.end_to_end.blocking_proxy import default_proxy
-from tests.programs import require
+from tests.programs import FRUGAL_ERLANG, require
 from tests.support.node import Output, run
 from tests.support.processes import Started
 
@@ -59,6 +59,7 @@ class Rebar3Project:
             "HOME": str(home),
             "LANG": "C.UTF-8",
             "TERM": "dumb",
+            **FRUGAL_ERLANG,
             **default_proxy().environment,
         }
         for each in repositories:

@@ -41,7 +41,6 @@ from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.polling import until
 from tests.support.processes import Started
 
-NO_BUSY_WAITING = {"ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"}
 BY_HAND, WORKLOAD = "mix: Publish", "GitHub: .*workload identity"
 STEP = re.compile(
     r'<pre [^>]*aria-label="([^"]*)">(.*?)</pre>\s*</div>\s*(?:<p[^>]*>(.*?)</p>)?', re.S
@@ -178,7 +177,7 @@ class Lab:
         project = write_project(self.folder / name, app, version, f"[{dependency}]")
         if "organization:" in dependency:
             (project / "mix.lock").write_text(hexpm_lock())
-        variables = self.client.environment | self.outside.environment | NO_BUSY_WAITING
+        variables = self.client.environment | self.outside.environment
         return Machine(self.folder / name / "home", project, variables)
 
     def run(self, machine, script, key=None):

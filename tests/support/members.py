@@ -25,6 +25,11 @@ runpy.run_module("hexhub", run_name="__main__", alter_sys=True)
 one a test that writes here and reads there would test this machine."""
 
 
+def nursery_of(name: str) -> int:
+    """Three nurseries serve all names, and hub1 to hub3 each have their own."""
+    return sum(name.encode()) % 3
+
+
 class MemberNode(RunningNode):
     """A node with a name of its own, which shares the secret with the others."""
 
@@ -37,7 +42,11 @@ class MemberNode(RunningNode):
     ) -> None:
         folder.mkdir()
         self.name = name
-        self.copied = {"nursery": name, "show_seconds": self.show_seconds, "prepare": self.prepare}
+        self.copied = {
+            "nursery": nursery_of(name),
+            "show_seconds": self.show_seconds,
+            "prepare": self.prepare,
+        }
         given = {"NODE_NAME": name, "SECRET_KEY_BASE": SECRET, **settings}
         super().__init__(folder, given, root)
 

@@ -108,7 +108,7 @@ def start(
     environment: Mapping[str, str],
     streams: tuple[int, int, int],
     *,
-    nursery: str = "",
+    nursery: int = 0,
     show_seconds: float = 0.0,
     prepare: str = "",
 ) -> Started:
@@ -152,8 +152,8 @@ def finished(
 
 
 @cache
-def _nursery(name: str) -> socket.socket:
-    """The way to the process of this name that is copied. It does not outlive the test process."""
+def _nursery(number: int) -> socket.socket:
+    """The way to the process of this number that is copied. It does not outlive the test process."""
     ours, theirs = socket.socketpair()
     command = [sys.executable, "-m", "tests.support.nursery", str(theirs.fileno())]
     environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}
@@ -218,6 +218,7 @@ def _next_job(way: socket.socket) -> Any:
 
 
 def _main() -> None:
+    gc.disable()  # imports make no garbage
     from cluster import store
     from hexhub.cli import commands, main
 
@@ -225,8 +226,8 @@ def _main() -> None:
         __import__(name)
     for path in sorted(Path(commands.__file__).parent.glob("[a-z]*.py")):
         __import__(f"hexhub.cli.{path.stem}")
-    gc.collect()
     gc.freeze()
+    gc.enable()
     # The inherited number may be above 1023, which `select` refuses. A duplicate gets the lowest.
     with socket.socket(fileno=int(sys.argv[1])) as inherited:
         way = inherited.dup()
