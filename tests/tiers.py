@@ -22,8 +22,13 @@ RELEASE_DIRECTORIES = (
     "tests/scripts/",
 )
 """These tests start nodes, clients or scripts. They run first, so that none is left at the end."""
+RELEASE_FIXTURES = frozenset({"s3_server", "members"})
+"""These fixtures start an S3 server, or members that hold real elections."""
 ORDER = (*RELEASE_DIRECTORIES, "tests/hexhub/access_model/", "tests/cluster/", "")
 TIMEOUTS_S = {"long": 3600, "release": 900}
+
+# Outside CI, Hypothesis would draw random examples, and fail a test on a busy machine as too slow.
+settings.load_profile("ci")
 
 
 def _starts_processes(path):
@@ -36,9 +41,9 @@ def _is_default_run(config):
 
 
 def pytest_configure(config):
-    """A path in a release directory selects its tests, which the default tier would leave out."""
-    paths = [each.partition("::")[0] for each in config.args]
-    if _is_default_run(config) and any(map(_starts_processes, paths)):
+    """A path below tests/ selects its tests of both tiers."""
+    paths = [Path(each.partition("::")[0]).absolute() for each in config.args]
+    if _is_default_run(config) and any(ROOT / "tests" in path.parents for path in paths):
         config.option.markexpr = "not long"
 
 
@@ -60,7 +65,7 @@ def pytest_ignore_collect(collection_path, config):
 
 
 def pytest_itemcollected(item):
-    if item.nodeid.startswith(RELEASE_DIRECTORIES):
+    if item.nodeid.startswith(RELEASE_DIRECTORIES) or RELEASE_FIXTURES & {*item.fixturenames}:
         item.add_marker(pytest.mark.release)
     for tier, seconds in TIMEOUTS_S.items():
         if item.get_closest_marker(tier) and not item.get_closest_marker("timeout"):

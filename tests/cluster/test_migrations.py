@@ -140,6 +140,7 @@ async def test_a_migration_larger_than_an_entry_is_still_one_step(open_node: Ope
     await node.close()
 
 
+@pytest.mark.release
 async def test_a_migration_that_was_cut_off_is_done_again_from_the_start(
     open_node: OpenNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -92,9 +92,14 @@ def reachable(roots, kinds):
     return found
 
 
-@pytest.mark.parametrize("storage", ["local", "s3", "hybrid"])
-async def test_every_service_uses_the_clock_of_its_hub(cluster, s3_server, storage):
-    settings = {} if storage == "local" else await bucket_settings(s3_server, storage)
+@pytest.mark.parametrize(
+    "storage",
+    ["local", *(pytest.param(each, marks=pytest.mark.release) for each in ("s3", "hybrid"))],
+)
+async def test_every_service_uses_the_clock_of_its_hub(cluster, request, storage):
+    settings = {}
+    if storage != "local":
+        settings = await bucket_settings(request.getfixturevalue("s3_server"), storage)
     settings |= {
         "upstream_enabled": "true",
         "offline": "true",

@@ -74,6 +74,7 @@ def test_looking_leaves_nothing_behind(tmp_path: Path) -> None:
     assert (tmp_path / "a" / "b").stat().st_mode & 0o777 == 0o700
 
 
+@pytest.mark.release
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can give a directory away")
 @pytest.mark.parametrize("command", [["serve"], ["config", "check"]])
 def test_the_directory_of_another_user_is_one_line(tmp_path: Path, command: list[str]) -> None:

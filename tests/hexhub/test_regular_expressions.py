@@ -78,6 +78,7 @@ def patterns(path):
             yield name, pattern, sorted(methods)
 
 
+@pytest.mark.release
 def test_source_has_no_unreviewed_superlinear_pattern():
     findings = {}
     for path in sorted(ROOT.rglob("*.py")):

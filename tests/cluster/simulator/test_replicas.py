@@ -20,6 +20,7 @@ def run_seeds(first, count=CHUNK):
     return sum((run(seed, kind=ReplicaWorld).counts for seed in seeds), Counter())
 
 
+@pytest.mark.release
 def test_role_changes_keep_the_invariants():
     assert run_seeds(0).keys() >= {
         *("added replica", "promoted", "demoted", "expired", "rejoined", "forgotten"),

@@ -14,6 +14,7 @@ def run_seeds(first, count):
     return sum((run(seed, kind=RollbackWorld).counts for seed in seeds), Counter())
 
 
+@pytest.mark.release
 def test_members_converge_after_a_rollback():
     assert run_seeds(0, 9).keys() >= {"resynchronized replica", "resynchronized voter"}
 
@@ -24,6 +25,7 @@ def test_members_converge_with_more_seeds(first):
     run_seeds(first, 10)
 
 
+@pytest.mark.release
 def test_without_the_comparison_members_do_not_converge(monkeypatch):
     monkeypatch.setattr(Divergence, "_conflicts_with", lambda *_: False)
     monkeypatch.setattr(Divergence, "_lacks_applied_entries", lambda *_: False)

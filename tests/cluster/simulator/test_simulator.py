@@ -49,6 +49,7 @@ def test_no_schedule_of_many_breaks_a_promise(first: int) -> None:
     run_all(first, first + CHUNK)
 
 
+@pytest.mark.release
 def test_without_the_guard_the_simulator_finds_the_faults_of_pysyncobj() -> None:
     """Otherwise it proves nothing about the guard."""
 

@@ -693,6 +693,7 @@ def explore(tmp_path, examples, steps):
     return accepted
 
 
+@pytest.mark.release
 def test_short_sequences_match_the_model(tmp_path):
     assert explore(tmp_path, examples=4, steps=20).total() > 0
 

@@ -382,6 +382,7 @@ async def test_a_file_dated_in_the_future_does_not_stop_the_schedule(filled, tmp
     assert not await schedule._is_due(filled.hub.backup_source())
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("storage", ["old", "new"])
 async def test_restoring_only_tables_warns_if_the_storage_lacks_their_objects(
     filled, tmp_path, storage

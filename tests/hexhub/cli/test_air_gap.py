@@ -296,6 +296,7 @@ async def observe(node, releases):
     }
 
 
+@pytest.mark.release
 @pytest.mark.parametrize(
     "seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 30))]
 )

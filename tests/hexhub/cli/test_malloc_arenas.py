@@ -36,6 +36,7 @@ with patch("gc.freeze", print_arenas):
 """
 
 
+@pytest.mark.release
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc has these arenas")
 def test_the_threads_of_a_node_share_two_arenas(tmp_path: Path) -> None:
     inherited = {name: value for name, value in os.environ.items() if name != "MALLOC_ARENA_MAX"}

@@ -9,10 +9,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.hexhub import hubs
 from tests.support.packages import tarball
 
 
+@pytest.mark.release
 async def test_a_client_that_starts_a_command_is_connected(tmp_path: Path) -> None:
     from mcp import Client, StdioServerParameters  # takes seconds, in each process that collects
 

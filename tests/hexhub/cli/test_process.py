@@ -13,6 +13,8 @@ import pytest
 
 from tests.support.node import ROOT, RunningNode
 
+pytestmark = pytest.mark.release  # these tests start nodes
+
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:

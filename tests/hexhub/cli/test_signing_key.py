@@ -232,6 +232,7 @@ async def test_a_snapshot_install_loads_the_new_key(hub, new):
     assert key.private.private_numbers() == new.private_numbers()
 
 
+@pytest.mark.release
 async def test_restart_and_restore_with_the_retired_key_in_signing_key_file(tmp_path, new):
     async with hubs.running(tmp_path) as hub:
         await (await hub.user("mara")).publish(package("core"))

@@ -376,6 +376,7 @@ def test_a_bomb_is_refused_in_little_memory(name: str, monkeypatch: pytest.Monke
     assert peak < 128 * 2**20
 
 
+@pytest.mark.release
 def test_the_largest_archive_is_read_in_little_memory() -> None:
     parts = [file("index.html"), header("z", 2**27), *[MEGABYTE] * 128, END]
     archive = gzip(parts)

@@ -95,6 +95,7 @@ def test_only_this_hubs_urls_are_recognized(url, ours):
     )
 
 
+@pytest.mark.release
 def test_a_node_starts_without_dulwich():
     code = "import sys, hexhub.node.app; sys.exit('dulwich' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)

@@ -251,6 +251,7 @@ def test_a_mapped_file_can_be_closed_while_its_error_is_handled(case: dict[str, 
         assert str(caught.value)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("size", [CONTENTS_SIZE_MAX, CONTENTS_SIZE_MAX + 1, 12 * CONTENTS_SIZE_MAX])
 def test_contents_are_never_whole_in_memory(size: int) -> None:
     megabyte = bytes(2**20)

@@ -244,6 +244,7 @@ class RecordedHeaders:
         return self.get(name) is not None
 
 
+@pytest.mark.release
 async def test_the_cache_accounts_for_every_header_that_cacheable_handlers_read(
     owner, tmp_path, upstream_keys, monkeypatch
 ):

@@ -53,6 +53,7 @@ async def job_exchange(hub, token):
     return await grant(hub, grant_type=JWT_BEARER, assertion=token, scope="repository:acme")
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("limits", ["true"])
 async def test_400_jobs_share_a_key_and_an_address_with_the_default_limits(hub, key):
     for _ in range(400):

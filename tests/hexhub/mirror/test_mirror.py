@@ -103,6 +103,7 @@ async def test_a_slow_upstream_is_waited_for_a_bounded_time(pair: Pair) -> None:
     assert pair.between.requests["/packages/pine"] == 2
 
 
+@pytest.mark.release
 async def test_a_thousand_clients_that_miss_the_same_tarball_cause_one_request(pair: Pair) -> None:
     body = await pair.publish("pine", "1.0.0", {"large": bytes(300_000)})
     await pair.get("/packages/pine")

@@ -186,6 +186,7 @@ async def world(
         yield found
 
 
+@pytest.mark.release
 async def test_each_caller_is_let_in_where_it_may_and_nowhere_else(
     world: World, request: pytest.FixtureRequest
 ) -> None:

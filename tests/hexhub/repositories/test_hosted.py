@@ -78,6 +78,7 @@ def gate(monkeypatch: pytest.MonkeyPatch) -> Gate:
     return Gate(monkeypatch)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("path", ["/names", "/versions"])
 async def test_a_publish_while_a_list_is_built_is_in_the_list_that_is_asked_for_after_it(
     large: TestHub, gate: Gate, path: str
@@ -96,6 +97,7 @@ async def test_a_publish_while_a_list_is_built_is_in_the_list_that_is_asked_for_
     assert again.headers["ETag"] == new.headers["ETag"]
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("path", ["/names", "/versions"])
 async def test_a_list_that_a_publish_overtook_is_not_remembered(
     large: TestHub, gate: Gate, path: str
@@ -116,6 +118,7 @@ async def _listed(hub: TestHub, body: bytes, path: str) -> set[str]:
     return {entry.name for entry in decode(payload).packages}
 
 
+@pytest.mark.release
 async def test_those_who_ask_at_the_same_time_share_one_build(large: TestHub, gate: Gate) -> None:
     asked = [asyncio.create_task(large.nobody.get("/names")) for _ in range(8)]
     await gate.wait()
@@ -138,6 +141,7 @@ async def test_a_caller_that_goes_away_takes_nobody_along(large: TestHub, gate: 
     assert (await staying).body
 
 
+@pytest.mark.release
 async def test_a_restore_while_a_list_is_built_is_not_forgotten(large: TestHub, gate: Gate) -> None:
     """After a snapshot came in, everything may have changed, in every repository."""
     listeners: list[Callable[[Change], None]] = []

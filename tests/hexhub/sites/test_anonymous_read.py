@@ -114,6 +114,7 @@ ACCEPTS: tuple[dict[str, str], ...] = (
 )
 
 
+@pytest.mark.release
 async def test_nobody_learns_what_the_mode_does_not_show(closed_hub: TestHub, mode: str) -> None:
     """Nothing of a private package in any mode, and nothing of ours unless everything is open."""
     hidden = _secrets(PRIVATE_PACKAGE)
@@ -131,6 +132,7 @@ async def test_nobody_learns_what_the_mode_does_not_show(closed_hub: TestHub, mo
     assert leaks == []
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("mode", ["mirror", "false"])
 async def test_everything_that_is_not_open_is_refused(closed_hub: TestHub, mode: str) -> None:
     answered = []
@@ -160,6 +162,7 @@ def _is_refused(route: Route, answer: Answer) -> bool:
     return answer.status in (400, 401, 403, 404, 405, 415)
 
 
+@pytest.mark.release
 async def test_nobody_changes_anything(closed_hub: TestHub, mode: str) -> None:
     """Also where all may read. What makes sign-ins and mails for a person is for that."""
     before = closed_hub.hub.store.applied, closed_hub.traces()

@@ -176,6 +176,7 @@ async def test_pruning_the_callers_administrator_mapping_does_not_stop_the_apply
         assert not users.find(view, "mara").admin
 
 
+@pytest.mark.release
 async def test_a_failed_batch_does_not_block_later_applies(hub, monkeypatch):
     await start_only(hub, monkeypatch, NEW | {"publishers": {"core": [GITHUB_JOB]}})
     monkeypatch.setattr(publishers, "add", Mock(side_effect=Invalid({"claims": "is invalid"})))

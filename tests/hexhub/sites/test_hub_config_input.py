@@ -78,6 +78,7 @@ def test_unsupported_or_oversized_input_is_refused(message):
         hub_config_file.read(REFUSED[message])
 
 
+@pytest.mark.release
 def test_mutated_text_is_refused_or_round_trips():
     rng, accepted = random.Random(1), 0
     for _ in range(600):
@@ -101,6 +102,7 @@ def slots(value):
             yield from slots(value[key])
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("examples", [150, pytest.param(1500, marks=pytest.mark.long)])
 async def test_mutated_values_are_refused_or_applied_idempotently(hub, examples):
     await hub.user("mara", admin=True)

@@ -125,6 +125,7 @@ def without_secrets(value: Any) -> Any:
     return {name: without_secrets(part) for name, part in value.items() if name != "value"}
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("seed", range(3))
 async def test_a_file_after_another_makes_what_it_says(hub: TestHub, seed: int) -> None:
     for name in ("mara", "tomas"):

@@ -48,6 +48,7 @@ def predicted(before, plan):
     return after
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("seed", range(6))
 async def test_the_plan_equals_the_effect(hub, seed):
     for name in ("mara", "tomas"):

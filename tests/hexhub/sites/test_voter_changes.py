@@ -23,6 +23,8 @@ from tests.hexhub.packages import package
 from tests.ports import free_ports
 from tests.support.polling import eventually
 
+pytestmark = pytest.mark.release  # members hold real elections
+
 LEAVE = "/api/admin/cluster/leave"
 ON_HUB1 = {"Hexhub-Node": "hub1"}
 

@@ -19,13 +19,11 @@ from hexhub.storage.spool import Spool
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.several import several
 
-KINDS = ("local", "s3", "hybrid", "peers")
+KINDS = ("local", "peers", *(pytest.param(k, marks=pytest.mark.release) for k in ("s3", "hybrid")))
 
 
 @pytest.fixture(params=KINDS)
-async def storage(
-    request: pytest.FixtureRequest, tmp_path: Path, s3_server: str
-) -> AsyncIterator[Storage]:
+async def storage(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Storage]:
     local = LocalStorage(tmp_path / "storage", journals=tmp_path / "arriving")
     if request.param == "local":
         yield local
@@ -35,7 +33,8 @@ async def storage(
         async with several(tmp_path, 3) as nodes:
             yield nodes[0].storage
     else:
-        bucket = await S3Storage.connect(await buckets.make_bucket(s3_server, prefix="a/b/"))
+        server = request.getfixturevalue("s3_server")
+        bucket = await S3Storage.connect(await buckets.make_bucket(server, prefix="a/b/"))
         await bucket.check()
         if request.param == "s3":
             await local.close()

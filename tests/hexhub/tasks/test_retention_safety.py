@@ -88,6 +88,7 @@ async def acme(hub):
     return Acme(hub, mara)
 
 
+@pytest.mark.release
 async def test_the_preview_equals_the_effect(hub, acme, monkeypatch):
     monkeypatch.setattr(budget, "BATCH_SIZE", 3000)
     rng, names, deleted = random.Random(1), [], 0

@@ -45,6 +45,7 @@ def test_an_anchor_of_other_generators_has_its_surroundings() -> None:
     assert entry(page, "f-1") == "### f/1\n\nOf EDoc.\n"
 
 
+@pytest.mark.release
 def test_a_large_page_is_read_in_pieces_or_by_its_function_alone() -> None:
     details = "".join(
         f'<section class="detail" id="f{n}/1"><h1>f{n}(x)</h1><p>Number {n}.</p></section>'

@@ -171,6 +171,7 @@ async def test_one_account_cannot_take_all_places(rendering: Renderer) -> None:
     assert refused == 3
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("unit", ["<div>", "<!--", "<?", "<!x ", "<ul><li>", "<b><i>"])
 def test_deep_and_endless_markup_is_drawn_in_time_that_grows_with_it(unit: str) -> None:
     """Elements beyond a depth are left out; what takes no end is not looked through again."""

@@ -201,6 +201,7 @@ async def test_code_scanning_gets_the_line(hub: TestHub, mara: Person) -> None:
     assert (await mara.get(PROJECTS)).value == []
 
 
+@pytest.mark.release
 async def test_a_large_lock_file_comes_in_parts(hub: TestHub, mara: Person) -> None:
     lock = mix_lock({f"package_{n}": ("1.0.0", [f"package_{n // 2}"]) for n in range(9000)})
     assert len(lock) < 4 * 1024 * 1024

@@ -182,6 +182,7 @@ async def test_long_answers_come_in_parts(hub: TestHub, mara: Person) -> None:
     assert [n for n in (0, 1999, 3999) if f"Line {n} über" not in read] == [], read[:600]
 
 
+@pytest.mark.release
 async def test_a_page_of_five_megabytes_is_read(hub: TestHub, mara: Person) -> None:
     details = "".join(
         f'<section class="detail" id="f{n}/1"><h1>f{n}(x)</h1><p>{"Number " * 50}{n}.</p></section>'

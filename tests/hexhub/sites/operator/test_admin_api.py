@@ -273,9 +273,8 @@ MALFORMED = ("a\0b", "9" * 5000, 10**30, [{"x": [1]}], "0001-01-01T00:00:00+23:0
 MORE_MALFORMED = (None, "", "é\n*", -1, 1.5, True, {"repository": [None]}, ["\0"], "\ud7ff" * 200)
 
 
-@pytest.mark.parametrize(
-    "values", [MALFORMED, pytest.param(MORE_MALFORMED, marks=pytest.mark.release)]
-)
+@pytest.mark.release
+@pytest.mark.parametrize("values", [MALFORMED, MORE_MALFORMED])
 async def test_malformed_parameters_cause_no_server_error(tmp_path, values):
     async with hubs.running(
         tmp_path,
@@ -305,6 +304,7 @@ def test_declarations_match_the_handlers():
         assert "OPERATOR" not in source, route
 
 
+@pytest.mark.release
 async def test_openapi_document_describes_every_remote_route(hub):
     import schemathesis
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from tests.hexhub.sites.scim.directory import TOKEN, directing
 
 SEED = 1
@@ -28,6 +30,7 @@ def check(url):
     ]
 
 
+@pytest.mark.release
 async def test_the_standard_is_kept(tmp_path):
     async with directing(tmp_path) as directory:
         wrong = await asyncio.to_thread(check, f"{directory.hub.url}/scim/v2")
