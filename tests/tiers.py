@@ -20,8 +20,9 @@ RELEASE_DIRECTORIES = (
     "tests/upgrade/",
     "tests/bench/",
     "tests/scripts/",
+    "tests/hexhub/sandbox/",
 )
-"""These tests start nodes, clients or scripts. They run first, so that none is left at the end."""
+"""These tests start nodes, clients, workers or scripts. They run first, as they are slow."""
 RELEASE_FIXTURES = frozenset({"s3_server", "members"})
 """These fixtures start an S3 server, or members that hold real elections."""
 ORDER = (*RELEASE_DIRECTORIES, "tests/hexhub/access_model/", "tests/cluster/", "")
