@@ -23,6 +23,7 @@ from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.auth.tokens import Mint
 from hexhub.domain.publishing import admission
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.formats import sealed
 from hexhub.formats.access_token import TokenKey
 from hexhub.formats.ip_addresses import Network
@@ -47,6 +48,7 @@ from hexhub.repositories.registry_key import RegistryKey
 from hexhub.sandbox.inspection import TarballInspector
 from hexhub.sandbox.rendering import Renderer
 from hexhub.sandbox.secret_scan import SecretScanner
+from hexhub.schema import PUBLIC
 from hexhub.search import Catalogue, DocsSearch
 from hexhub.storage import Storage
 from hexhub.storage.backlog import Backlogs
@@ -366,6 +368,14 @@ class Hub:
     def api_url(self) -> str:
         """The public base URL of the HTTP API."""
         return f"{self.url}/api"
+
+    def source_of(self, repository: str, name: str) -> PackageSource:
+        """Return where clients get a package from, whether or not that source has it."""
+        if repository != PUBLIC:
+            return (
+                PackageSource.UPSTREAM if self.upstreams.get(repository) else PackageSource.HOSTED
+            )
+        return self.mirror.names.source(name) if self.mirror else PackageSource.HOSTED
 
     def backup_source(self) -> Source:
         """Return the inputs for a backup of this hub."""

@@ -17,6 +17,7 @@ from hexhub.cli.checks_storage import check_storage
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.package import SERVE_AGAIN
 from hexhub.cli.source_requests import check_git
 from hexhub.cli.tables import check_tables
 from hexhub.cli.upstream import check_upstreams
@@ -69,6 +70,7 @@ def _check_hub(options: Options) -> Iterator[Finding]:
         ("backups", check_backups),
         ("tasks", checks_cluster.check_background_tasks),
         ("upstreams", check_upstreams),
+        ("names", check_withheld_names),
         ("sources", check_git),
     ):
         try:
@@ -121,6 +123,21 @@ def check_administrators(options: Options) -> Iterator[Finding]:
         if row["hub"]:
             give = "hexhub user admin NAME"
         yield Finding("administrators", "bad", said, f"hexhub user resume NAME, or {give}")
+
+
+def check_withheld_names(options: Options) -> Iterator[Finding]:
+    """Report cached upstream packages that are no longer served."""
+    try:
+        names = [row["name"] for row in options.request("GET", "/names/withheld")]
+    except Failed as error:
+        if error.exit_code != NOT_FOUND:
+            raise
+        yield Finding("names", "note", "not checked: the node runs a release before 0.5.0")
+        return
+    if names:
+        said = f"cached upstream packages are withheld, so builds that use them fail: {', '.join(names)}"
+        fix = f"{SERVE_AGAIN}, or if that is intended, hexhub mirror evict NAME"
+        yield Finding("names", "note", said, fix)
 
 
 def check_hub_config(options: Options) -> Iterator[Finding]:

@@ -77,7 +77,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "org member remove": ("acme nora",),
     "org member role": ("acme nora admin",),
     "org publishing": ("acme --approvals 1 --secret-scan block",),
-    "package allow": ("hexpm/plug --wins own",),
+    "package allow": ("acme/jason", "hexpm/plug --wins own"),
     "package approve": ("acme/core 1.2.0",),
     "package move": ("hexpm/core acme",),
     "package publishing": ("acme/core --secret-scan-ignore 'test/fixtures/*'",),

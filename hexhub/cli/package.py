@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 import click
 
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
@@ -13,6 +17,7 @@ STATES = {
     "served": "deleted; the upstream package is served",
 }
 SERVED = {"own": "this hub's", "upstream": "the upstream"}
+SERVE_AGAIN = "hexhub package allow hexpm/NAME --wins upstream"
 
 
 @click.group("package", cls=CommandGroup)
@@ -32,17 +37,33 @@ def _split(name: str) -> tuple[str, str]:
 @click.option(
     "--wins",
     type=click.Choice(("own", "upstream")),
-    default="own",
-    help="Which package the public repository serves.",
+    help="Which package the public repository serves. Default: `own` for hexpm; for an "
+    "organization, whichever leaves public URLs unchanged.",
 )
 @as_json
 @click.pass_obj
-def package_allow(options: Options, name: str, wins: str, as_json: bool) -> None:
+def package_allow(options: Options, name: str, wins: str | None, as_json: bool) -> None:
     """Allow publishing a name that also exists upstream."""
     repository, package_name = _split(name)
-    body = {"repository": repository, "name": package_name, "wins": wins}
+    body = {"repository": repository, "name": package_name} | ({"wins": wins} if wins else {})
     value = options.request("POST", "/names/allowed", body=body)
-    show(value, as_json, f"{name} may be published; {SERVED[wins]} package takes precedence")
+    text = f"{name} may be published; {SERVED[value['wins']]} package takes precedence"
+    if value["wins"] == "upstream" and repository != "hexpm":
+        text += f" at public URLs, and {repository} serves its own"
+    for other in value.get("overridden_by", ()):
+        text += (
+            f"\nwarning: the exception for {other}/{package_name} keeps the upstream package served"
+        )
+    show(value, as_json, text + _withheld_warning(value))
+
+
+def _withheld_warning(value: Mapping[str, Any]) -> str:
+    """Name the cached packages that a change withholds. A hub before 0.5.0 reports none."""
+    names = ", ".join(value.get("withholds", ()))
+    return names and (
+        f"\nwarning: this withholds cached upstream packages, and builds that use them fail: {names}"
+        f"\nto serve one again: {with_hub(SERVE_AGAIN)}"
+    )
 
 
 @package.command("disallow")
@@ -55,7 +76,7 @@ def package_disallow(options: Options, name: str, as_json: bool) -> None:
     value = options.request(
         "DELETE", f"/names/allowed/{quote_segment(repository)}/{quote_segment(package_name)}"
     )
-    show(value, as_json, f"{name} is no longer allowed")
+    show(value, as_json, f"{name} is no longer allowed" + _withheld_warning(value))
 
 
 @package.command("allowed")
@@ -74,11 +95,14 @@ def package_allowed(options: Options, as_json: bool) -> None:
 def package_clashes(options: Options, as_json: bool) -> None:
     """List hosted packages whose names exist upstream or are not checked yet."""
     value = options.request("GET", "/names/clashes")
-    rows = [
-        (f"{row['repository']}/{row['name']}", row["clash"], STATES[row.get("state", "hosted")])
-        for row in value
-    ]
+    rows = [(f"{row['repository']}/{row['name']}", row["clash"], _state(row)) for row in value]
     show(value, as_json, format_table(rows, ("NAME", "UPSTREAM", "STATE")))
+
+
+def _state(conflict: Mapping[str, str]) -> str:
+    state = conflict.get("state", "hosted")
+    yields = state == "hosted" and conflict.get("source") == "upstream"
+    return "hosted; the upstream package is served" if yields else STATES[state]
 
 
 @package.command("reserve")
@@ -88,7 +112,7 @@ def package_clashes(options: Options, as_json: bool) -> None:
 def package_reserve(options: Options, pattern: str, as_json: bool) -> None:
     """Reserve a name pattern, so that it is never fetched from the upstream."""
     value = options.request("POST", "/names/reserved", body={"pattern": pattern})
-    show(value, as_json, f"{pattern} is reserved")
+    show(value, as_json, f"{pattern} is reserved" + _withheld_warning(value))
 
 
 @package.command("release")

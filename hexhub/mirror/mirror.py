@@ -8,17 +8,16 @@ from __future__ import annotations
 
 import random
 import re
-from collections.abc import Awaitable, Callable, Iterable, Set
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, TypeVar
 
-from cluster import Change, Record
 from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.operations import cached_files
-from hexhub.domain.rules import upstream_names
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats import registry as wire, resource_path
@@ -37,7 +36,7 @@ from hexhub.mirror.search import UpstreamSearch
 from hexhub.mirror.upstream import Upstream
 from hexhub.mirror.upstream_licenses import UpstreamLicenses
 from hexhub.mirror.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of
-from hexhub.schema import PUBLIC, AllowedName, CachedFile, FormerName, Package, ReservedName
+from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.task_runner import Task
@@ -53,8 +52,6 @@ T = TypeVar("T")
 
 UPKEEP_EVERY_S = 60.0
 PROBE_EVERY_S = 3.0
-NAMES: tuple[type[Record], ...] = (Package, FormerName, ReservedName, AllowedName)
-"""Tables that determine which names are withheld."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
 """Valid upstream package names. hex.pm used to allow uppercase letters."""
 
@@ -85,78 +82,33 @@ class Mirror:
         """Bytes of cached tarballs and documentation; 0 for no limit."""
         self.can_download: Callable[[str], Awaitable[bool]] | None = None
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
-        self._store = store
         self._storage = storage
         self.names = PrivateNames(self, store)
         self.search = UpstreamSearch(self)
         self.releases = ReleaseStatuses(self)
         self.offline = OfflineRegistry(self)
         self.imports = CacheImport(self)
-        self._own_names: set[str] | None = None
-        self._preferred: tuple[int, frozenset[str]] | None = None
-        self.names_changes = 0
-        """Incremented when the set of withheld names may have changed."""
-        self._unsubscribe = store.subscribe(self._changed)
 
     @property
     def rules(self) -> RuleSet:
         """The rules for upstream releases."""
         return self.active_rules.for_repository(self.upstream.name)
 
-    def _changed(self, change: Change) -> None:
-        records = {record for record, _ in change.keys} if change.keys is not None else set(NAMES)
-        if not records.isdisjoint(NAMES):
-            self.names_changes += 1
-            self._follow_names(change)
-
-    def _follow_names(self, change: Change) -> None:
-        if change.keys is None:
-            self._own_names = None
-        if self._own_names is None or change.keys is None:
-            return
-        with self._store.view() as view:
-            for record, key in change.keys:
-                if record is Package:
-                    there = next(view.find(Package, "name", key[1]), None) is not None
-                    (self._own_names.add if there else self._own_names.discard)(key[1])
-
-    @property
-    def own_names(self) -> Set[str]:
-        """Names of all hosted packages, in any repository."""
-        if self._own_names is None:
-            with self._store.view() as view:
-                self._own_names = {package.name for package in view.scan(Package)}
-        return self._own_names
-
-    def is_hosted(self, name: str) -> bool:
-        """Whether a package of this hub takes the place of the upstream's."""
-        return self.is_public and name in self.own_names and name not in self.preferred
-
     # Access checks
 
     def require_public_name(self, name: str) -> None:
         """Raise NotFound for an invalid or withheld name, exactly as for an unknown package."""
-        if not PACKAGE_NAME.fullmatch(name):
+        if (
+            not PACKAGE_NAME.fullmatch(name)
+            or self.names.source(name) is not PackageSource.UPSTREAM
+        ):
             raise NotFound
-        if not self.is_public:
-            return  # clients name this repository explicitly, so no package can be confused
-        with self._store.view() as view:
-            if upstream_names.is_withheld(view, name):
-                raise NotFound
 
     def require_unblocked(
         self, name: str, version: str, package: wire.RegistryPackage | None
     ) -> None:
         """Raise RefusedByRule for a release of the upstream that a rule blocks."""
         self.active_rules.require_unblocked(self.upstream.name, name, version, package)
-
-    @property
-    def preferred(self) -> frozenset[str]:
-        """Names that the public repository serves from the upstream despite a hosted package."""
-        if self._preferred is None or self._preferred[0] != self.names_changes:
-            with self._store.view() as view:
-                self._preferred = (self.names_changes, upstream_names.preferred(view))
-        return self._preferred[1]
 
     # The registry
 
@@ -360,7 +312,7 @@ class Mirror:
 
     async def close(self) -> None:
         """Cancel downloads, flush the cache index and close the upstream connections."""
-        self._unsubscribe()
+        self.names.close()
         await self.mirrored.close()
         await self.copies.close()
         await self.upstream.close()

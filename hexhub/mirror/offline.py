@@ -14,6 +14,7 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import TYPE_CHECKING, TypeAlias
 
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.mirror.file_cache import CacheResult
@@ -40,7 +41,7 @@ class OfflineRegistry:
         mirror = self._mirror
         if not mirror.upstream.settings.offline:
             return None
-        return mirror.copies.changes, mirror.names_changes
+        return mirror.copies.changes, mirror.names.changes
 
     async def installable(self, name: str) -> frozenset[str] | None:
         """Return the versions to offer; None if the mirror is online."""
@@ -98,7 +99,7 @@ class OfflineRegistry:
                 for each in release.dependencies
                 if not each.optional
                 and each.repository in (None, mirror.upstream.name)
-                and not mirror.is_hosted(each.package)
+                and mirror.names.source(each.package) is not PackageSource.HOSTED
             )
             for release in mirror.releases.without_removed(package)
             if release.version in cached

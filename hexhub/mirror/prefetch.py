@@ -7,12 +7,14 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from hexhub.domain.catalog import registry
+from hexhub.domain.catalog import packages, registry
+from hexhub.domain.rules import package_sources
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
 from hexhub.formats import registry as wire
 from hexhub.mirror import version_solver
 from hexhub.mirror.file_cache import CacheResult
-from hexhub.schema import PUBLIC, Package
+from hexhub.schema import PUBLIC
 
 if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
@@ -49,7 +51,7 @@ async def fetch_release(
     mirror: Mirror, name: str, version: str, checksum: str | None, *, docs: bool
 ) -> list[FileResult]:
     """Cache everything that a client requests to install a release, and optionally its docs."""
-    if mirror.is_public and _is_hosted(mirror, name, version, checksum):
+    if mirror.is_public and _is_own_release(mirror, name, version, checksum):
         return [FileResult(f"packages/{name}", "skipped", "it is published here")]
     results = [await _fetch_entry(mirror, name)]
     path = f"tarballs/{name}-{version}.tar"
@@ -84,7 +86,7 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
     """
 
     async def load(name: str) -> list[wire.RegistryRelease]:
-        if mirror.is_public and name not in mirror.preferred:
+        if mirror.names.source(name) is PackageSource.HOSTED:
             with mirror.copies.store.view() as view:
                 if (hosted := registry.package(view, PUBLIC, name)) is not None:
                     return list(hosted.releases)
@@ -120,16 +122,19 @@ async def wait_for_download(
     return await get()
 
 
-def _is_hosted(mirror: Mirror, name: str, version: str, checksum: str | None) -> bool:
+def _is_own_release(mirror: Mirror, name: str, version: str, checksum: str | None) -> bool:
     """Whether a locked release is this hub's own. A rebar.lock names no organization."""
     with mirror.copies.store.view() as view:
-        hosted = list(view.find(Package, "name", name))
-        if name not in mirror.preferred:
-            return bool(hosted)
-        forks = (registry.package(view, each.repository, name, version) for each in hosted)
-        return any(
-            (fork.releases[0].outer_checksum or b"").hex() == checksum for fork in forks if fork
+        claims = package_sources.claims(view, name)
+        found = (
+            packages.get_release(view, each.repository, name, version) for each in claims.packages
         )
+        checksums = {release.outer_checksum.hex() for release in found if release}
+    if claims.source is PackageSource.UPSTREAM or not claims.packages:
+        return checksum in checksums
+    if all(each.clash != "exists" for each in claims.packages):
+        return True  # no other package is known to have this name
+    return checksum in checksums if checksum else bool(checksums)
 
 
 async def _entry(mirror: Mirror, name: str) -> CacheResult:
@@ -148,7 +153,9 @@ async def _fetch(
         copy = await wait_for_download(mirror, path, get)
         await mirror.require_stored(copy.row)
     except NotFound:
-        cause = "the name is reserved" if mirror.is_public else "its license does not cover it"
+        cause = (
+            "this hub withholds the name" if mirror.is_public else "its license does not cover it"
+        )
         return FileResult(path, "missing", f"not found upstream, or {cause}")
     except HubError as error:
         return FileResult(

@@ -4,22 +4,37 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Set
+from contextlib import suppress
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 import structlog
 
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.core import cluster_version
-from hexhub.domain.rules import upstream_names
+from hexhub.domain.rules import package_sources, upstream_names
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
-from hexhub.schema import PUBLIC, AuditRecord, FormerName, Organization, Package, Removed
+from hexhub.formats import registry as wire
+from hexhub.schema import (
+    PUBLIC,
+    AllowedName,
+    AuditRecord,
+    FormerName,
+    Organization,
+    Package,
+    Removed,
+    ReservedName,
+)
 
 if TYPE_CHECKING:
-    from cluster import Store
+    from cluster import Change, Store
     from hexhub.mirror.mirror import Mirror
 
 BATCH_MAX = 200
+CLAIMS = frozenset({Package, FormerName, ReservedName, AllowedName})
+"""The tables that `package_sources` reads."""
 
 
 class PrivateNames:
@@ -34,6 +49,39 @@ class PrivateNames:
         """The names of all named upstreams and their packages."""
         self.declared: frozenset[str] = frozenset()
         """The packages that an administrator declared this named upstream to have."""
+        self.changes = 0
+        """Incremented when the source of any name may have changed."""
+        self._hosted: set[str] | None = None
+        self.close = store.subscribe(self._changed)
+
+    def _changed(self, change: Change) -> None:
+        if change.keys is None:
+            self.changes += 1
+            self._hosted = None
+        elif any(record in CLAIMS for record, _ in change.keys):
+            self.changes += 1
+            if self._hosted is not None:
+                with self._store.view() as view:
+                    for name in {key[1] for record, key in change.keys if record is Package}:
+                        exists = next(view.find(Package, "name", name), None) is not None
+                        (self._hosted.add if exists else self._hosted.discard)(name)
+
+    @property
+    def hosted(self) -> Set[str]:
+        """Names of all hosted packages, in any repository."""
+        if self._hosted is None:
+            with self._store.view() as view:
+                self._hosted = {package.name for package in view.scan(Package)}
+        return self._hosted
+
+    def source(self, name: str) -> PackageSource:
+        """Return the source of a name in this upstream's repository."""
+        if not self._mirror.is_public:
+            return (
+                PackageSource.UPSTREAM
+            )  # clients name this repository, so no package can be confused
+        with self._store.view() as view:
+            return package_sources.resolve(view, name)
 
     async def require_requestable(self, name: str) -> None:
         """Raise NotFound unless a package may be requested. Raises the errors of fetching a list.
@@ -43,13 +91,15 @@ class PrivateNames:
         """
         mirror = self._mirror
         mirror.require_public_name(name)
-        is_hosted = not mirror.is_public and name.lower() in mirror.own_names
+        is_hosted = not mirror.is_public and name.lower() in self.hosted
         if not (is_hosted or await self.is_known_elsewhere(name)):
             return
         if name in self.declared or mirror.copies.get(f"packages/{name}") is not None:
             return
-        if mirror.is_public and name in mirror.preferred:
-            return
+        if mirror.is_public:
+            with self._store.view() as view:
+                if "upstream" in package_sources.claims(view, name).exceptions.values():
+                    return
         if name not in (await mirror.entries("names"))[1]:
             raise NotFound
 
@@ -58,7 +108,7 @@ class PrivateNames:
         if not self._mirror.is_public:
             return set()
         with self._store.view() as view:
-            return upstream_names.withheld_among(view, names, self._mirror.own_names)
+            return package_sources.not_upstream(view, names, self.hosted)
 
     async def leaks_private_name(self, text: str) -> bool:
         """Whether forwarding a search would leak a local package name or an organization name.
@@ -68,10 +118,12 @@ class PrivateNames:
         mirror, text = self._mirror, text.lower()
         words = set(re.findall("[a-z0-9_]+", text))
         with self._store.view() as view:
-            if any(upstream_names.is_withheld(view, word) for word in words):
+            if any(
+                package_sources.resolve(view, word) is not PackageSource.UPSTREAM for word in words
+            ):
                 return True
             named = [row.name for row in view.scan(Organization) if _mentions(text, row.name)]
-            ours = [*mirror.own_names, *(row.name for row in view.scan(FormerName))]
+            ours = [*self.hosted, *(row.name for row in view.scan(FormerName))]
         ours += await self.names_elsewhere()
         parts = [word for word in words if any(word in name for name in ours)]
         if not named and not parts:
@@ -112,28 +164,43 @@ class PrivateNames:
         )
 
     async def check_collision(self, name: str) -> str:
-        """Check the upstream's `names` for a collision: `exists`, `none` or `unchecked`."""
-        entries = await self._listed_names()
-        return "unchecked" if entries is None else "exists" if name in entries else "none"
+        """Whether the upstream has a name, which is not sent: `exists`, `none` or `unchecked`.
+
+        Cached files of any age prove that it has, and only a current list that it has not.
+        """
+        if self._mirror.copies.get(f"packages/{name}") is not None:
+            return "exists"
+        entries, is_current = await self._listed_names()
+        return "exists" if name in (entries or ()) else "none" if is_current else "unchecked"
 
     async def missing_names(self, names: set[str]) -> frozenset[str]:
-        """Return the names that are absent upstream or withheld; empty if the lookup fails."""
-        entries = await self._listed_names() if names else None
+        """Return the names that are absent upstream or withheld; empty without a list."""
+        entries = (await self._listed_names())[0] if names else None
         if entries is None:
             return frozenset()
         hidden = self.withheld_among(names)
         return frozenset(name for name in names if name not in entries or name in hidden)
 
-    async def _listed_names(self) -> Mapping[str, bytes] | None:
+    async def _listed_names(self) -> tuple[Mapping[str, bytes] | None, bool]:
+        """Return the best available `names`, and whether it is current."""
+        settings = self._mirror.upstream.settings
+        with suppress(TimeoutError, HubError):
+            async with asyncio.timeout(settings.wait_s):
+                copy, entries = await self._mirror.entries("names")
+                return entries, settings.offline or not copy.failed
+        return await self.cached_names(), False
+
+    async def cached_names(self) -> Mapping[str, bytes] | None:
+        """Return the cached `names` without a request; None if it is missing or unreadable."""
+        row = self._mirror.copies.get("names")
         try:
-            async with asyncio.timeout(self._mirror.upstream.settings.wait_s):
-                return (await self._mirror.entries("names"))[1]
-        except (TimeoutError, HubError):
+            return await self._mirror.verified.read_list(row) if row else None
+        except HubError:
             return None
 
     async def check_names(self) -> None:
         """Record and log new collisions of hosted and former names with upstream names."""
-        own_names = self._mirror.own_names
+        mirror, own_names = self._mirror, self.hosted
         former = [
             row
             async for rows in table_scans.rows(self._store, FormerName, pause_s=0)
@@ -142,18 +209,25 @@ class PrivateNames:
         ]
         if not own_names and not former:
             return
+        with self._store.view() as view:
+            unchecked = upstream_names.list_unchecked(view)
+        published = max((each.created_at for each in unchecked), default=None)
         try:
-            _, entries = await self._mirror.entries("names")
+            copy, entries = await mirror.verified.entries("names", published)
         except HubError:
             return
+        offline = mirror.upstream.settings.offline
+        # An older list cannot show that a name was free.
+        mine = [each for each in unchecked if each.name in entries or offline or not copy.failed]
         with self._store.view() as view:
-            mine = upstream_names.list_unchecked(view)
             for name in entries.keys() & own_names:
                 mine += [each for each in view.find(Package, "name", name) if each.clash == "none"]
         for package in mine:
             clash = "exists" if package.name in entries else "none"
+            # Behind an air gap, an unchecked package may have been in use for months.
+            since = None if offline else _updated_at(entries.get(package.name))
             await self._store.transact(
-                upstream_names.record_clash, package.repository, package.name, clash
+                upstream_names.record_clash, package.repository, package.name, clash, since
             )
             if clash == "exists":
                 _log_clash(package.repository, package.name)
@@ -196,6 +270,14 @@ class PrivateNames:
             package = row.params.get("package")
             repository = package.get("repository") if isinstance(package, dict) else None
             yield row.package.partition("/")[0], repository or row.organization or PUBLIC
+
+
+def _updated_at(entry: bytes | None) -> datetime | None:
+    """The date in a package's entry of `names`."""
+    with suppress(HubError):
+        if entry is not None:
+            return wire.decode_names(wire.join([entry], PUBLIC)).packages[0].updated_at
+    return None
 
 
 async def _never(_name: str) -> bool:

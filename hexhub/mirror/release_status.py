@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
 from typing import TYPE_CHECKING
 
 from cluster import ClusterError
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire
 from hexhub.mirror import verification
@@ -32,6 +33,8 @@ class State(Enum):
     ABSENT = "absent"
     """The release does not exist, and is not known to have existed."""
     REMOVED = "removed"
+    WITHHELD = "withheld"
+    """The upstream has the package, but this hub neither serves nor requests it."""
     UNDETERMINED = "undetermined"
 
 
@@ -43,7 +46,7 @@ class ReleaseStatus:
     as_of: datetime | None = None
     package: wire.RegistryPackage | None = None
     release: wire.RegistryRelease | None = None
-    """Set only if the release is present."""
+    """Set only if the release is present, or withheld and in the cached entry."""
     stale: bool = False
     """Whether the registry entry has expired and could not be revalidated."""
 
@@ -111,6 +114,8 @@ class ReleaseStatuses:
         An entry whose outer checksum differs from the hexadecimal `checksum` is fetched again.
         """
         mirror = self._mirror
+        if mirror.names.source(name) is not PackageSource.UPSTREAM:
+            return await self._lookup_withheld(name, version)
         try:
             mirror.require_public_name(name)
         except NotFound:
@@ -138,6 +143,22 @@ class ReleaseStatuses:
             if found.state is State.UNDETERMINED:
                 return ReleaseStatus(State.ABSENT, absent_at, package)
         return ReleaseStatus(found.state, found.as_of, package, found.release, stale)
+
+    async def _lookup_withheld(self, name: str, version: str) -> ReleaseStatus:
+        """Use only the cache and the name list, so that the name is not sent.
+
+        A name that the upstream lacks has the status of any unknown one, or callers could probe for
+        private names.
+        """
+        found = await self.cached(name, version)
+        if found.state is State.REMOVED:
+            return found
+        if found.package is None:
+            if (absent_at := await self._confirm_absence(name)) is not None:
+                return ReleaseStatus(State.ABSENT, absent_at)
+            if name not in (await self._mirror.names.cached_names() or ()):
+                return found
+        return replace(found, state=State.WITHHELD)
 
     async def _lacks_listed_flag(self, name: str, cached: ReleaseStatus) -> bool:
         """Whether the lists show an advisory or retirement that the release's entry lacks.

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats import registry_chunks, signing_key
 from hexhub.mirror import verification
@@ -18,7 +17,6 @@ from hexhub.mirror.upstream import Fetched, Site
 from hexhub.mirror.verified_files import DOCUMENT_SIZE_MAX
 
 if TYPE_CHECKING:
-    from cluster import Store
     from hexhub.mirror.mirror import Mirror
 
 TRIAL_S = 12.0
@@ -39,7 +37,7 @@ class CheckResult:
     size: int = 0
 
 
-async def run_checks(mirror: Mirror, store: Store) -> list[CheckResult]:
+async def run_checks(mirror: Mirror) -> list[CheckResult]:
     """Test `names`, one package, the API and the Hex build list.
 
     The first request bypasses an open circuit. The package is chosen from the upstream's own list,
@@ -51,10 +49,9 @@ async def run_checks(mirror: Mirror, store: Store) -> list[CheckResult]:
 
     async def listed(fetched: Fetched) -> str:
         entries = await mirror.verified.on_thread(lambda: _names(mirror, fetched))
-        with store.view() as view:
-            names.extend(
-                name for name in list(entries)[:200] if not upstream_names.is_withheld(view, name)
-            )
+        first = list(entries)[:200]
+        withheld = mirror.names.withheld_among(first)
+        names.extend(name for name in first if name not in withheld)
         return f"{len(entries):,} names, {_signed(mirror)}"
 
     async def package(fetched: Fetched) -> str:

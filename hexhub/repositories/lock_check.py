@@ -25,6 +25,7 @@ from hexhub.domain.projects.lock_findings import (
     Finding,
 )
 from hexhub.domain.rules import license_rules
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import HubError
 from hexhub.formats.lockfile import LockedRelease
@@ -61,6 +62,8 @@ class RegistryFacts:
     stale: bool = False
     removed: bool = False
     """Whether the upstream removed the release."""
+    withheld: bool = False
+    """Whether the upstream has the package, and this hub withholds it."""
 
 
 class LockCheck:
@@ -99,6 +102,7 @@ class LockCheck:
             (index, each, self._rules_for(each.release, known))
             for index, each in enumerate(checked)
             if each.findings and (known := facts[each.release]).package is not None
+            if not known.withheld
         ]
 
         def suggest_updates() -> None:
@@ -154,7 +158,7 @@ class LockCheck:
         )
 
     def _absence(self, view: View, locked: LockedRelease, facts: RegistryFacts) -> Finding | None:
-        """The finding for a release that was removed or never existed."""
+        """The finding for a release that is removed or withheld, or never existed."""
         if facts.release is not None and not lock_findings.checksum_differs(locked, facts.release):
             return None
         key = (locked.organization, locked.name)
@@ -162,6 +166,8 @@ class LockCheck:
             return Finding("removed", "high", "administrator", "removed by an administrator")
         if facts.removed:
             return Finding("removed", "high", "upstream", "removed from the upstream")
+        if facts.withheld:
+            return lock_findings.WITHHELD
         if facts.release is not None or facts.not_checked:
             return None
         text = "release not found" if facts.package else "package not found"
@@ -270,14 +276,21 @@ class LockCheck:
     def _local(self, locked: LockedRelease, public: Mirror | None) -> RegistryFacts | None:
         """The facts from this hub's tables, or None if the upstream must be queried."""
         repository, name = locked.organization, locked.name
-        if repository == PUBLIC and public is not None and name in public.preferred:
+        is_mirrored = repository == PUBLIC and public is not None
+        if (
+            public is not None
+            and is_mirrored
+            and public.names.source(name) is not PackageSource.HOSTED
+        ):
             return None
         with self._store.view() as view:
             if (
                 package := registry.package_with_licenses(view, repository, name, locked.version)
             ) is not None:
                 return RegistryFacts(package, package.releases[0], own=True)
-            if view.get(Package, repository, name) is not None:
+            if (hosted := view.get(Package, repository, name)) is not None:
+                if is_mirrored and hosted.clash != "none":
+                    return None  # it may be a release of the package that this one displaced
                 return RegistryFacts(RegistryPackage(name, repository), own=True)
         if repository != PUBLIC:
             return RegistryFacts(own=True)
@@ -289,9 +302,9 @@ class LockCheck:
 
     async def _upstream(self, mirror: Mirror, locked: LockedRelease) -> RegistryFacts:
         status = await mirror.releases.lookup(locked.name, locked.version, locked.checksum)
-        package, release = status.package, None
+        package, release, withheld = status.package, None, status.state is State.WITHHELD
         if package is not None:
-            if mirror.rules.needs_licenses(locked.name, locked.version):
+            if not withheld and mirror.rules.needs_licenses(locked.name, locked.version):
                 package = await mirror.licenses.attach(package, locked.version)
             package = self._with_stored_advisories(package)
             release = _find(package, locked.version) if status.state is State.PRESENT else None
@@ -300,6 +313,7 @@ class LockCheck:
             release,
             not_checked=OUTAGE if status.state is State.UNDETERMINED else None,
             stale=status.stale,
+            withheld=withheld,
             removed=status.state is State.REMOVED,
         )
 

@@ -87,10 +87,8 @@ async def _select(
 
 async def _is_unlisted(mirror: Mirror, name: str) -> bool:
     """Whether the cached list lacks a name. An offline hub never has better evidence."""
-    names = mirror.copies.get("names")
-    with suppress(HubError):
-        return names is not None and name not in await mirror.verified.read_list(names)
-    return False
+    names = await mirror.names.cached_names()
+    return names is not None and name not in names
 
 
 def _matches(locked: LockedRelease, checksum: bytes | None) -> bool:

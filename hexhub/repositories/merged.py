@@ -15,7 +15,7 @@ from cachetools import LRUCache
 
 from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.operations.upstreams import UPSTREAMS_MAX
-from hexhub.domain.rules import license_rules
+from hexhub.domain.rules import license_rules, package_sources
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
@@ -203,7 +203,7 @@ class MergedRepository:
         source = (
             copy.row.checksum,
             self._mirror.active_rules.changes,
-            self._mirror.names_changes,
+            self._mirror.names.changes,
             self._mirror.offline.revision,
             self._own.state(PUBLIC) if self._own else self._key.public.fingerprint,
         )
@@ -218,7 +218,8 @@ class MergedRepository:
         entries = await self._mirror.offline.filter_index(path, entries)
         ours = await self._own.entries(PUBLIC, path) if self._own else {}
         hidden = self._mirror.names.withheld_among(entries)
-        yields = self._mirror.preferred
+        with self._mirror.copies.store.view() as view:
+            yields = package_sources.yielded(view)
         rules = self._mirror.rules
         kept = {name: entry for name, entry in ours.items() if name not in yields}
 

@@ -34,6 +34,8 @@ class Package(Record, kw_only=True):
     repository: str
     name: str
     clash: str = "none"
+    yields: bool = False
+    """Whether the name was published unchecked, and the upstream turned out to have had it first."""
     meta: PackageMeta = msgspec.field(default_factory=PackageMeta)
     trusted_only: bool = False
     """Whether only trusted publishers may release it."""

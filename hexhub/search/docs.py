@@ -21,7 +21,8 @@ from hexhub.derived import table_scans
 from hexhub.derived.package_values import Name
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.operations import cached_files
-from hexhub.domain.rules import upstream_names
+from hexhub.domain.rules import package_sources
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import NotFound
 from hexhub.schema import (
     PUBLIC,
@@ -236,7 +237,7 @@ class DocsSearch:
             if (
                 not self._upstream
                 or repository != PUBLIC
-                or upstream_names.is_withheld(view, package)
+                or package_sources.resolve(view, package) is not PackageSource.UPSTREAM
             ):
                 return None
             newest = cached_files.newest_docs(view, package)

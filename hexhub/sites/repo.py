@@ -123,7 +123,7 @@ async def registry(call: Call) -> StreamResponse:
     name = call.path.get("name")
     path = f"packages/{name}" if name else call.route.pattern.rpartition("/")[2]
     mirror = archives.mirror_of(call)
-    if mirror is not None and (name is None or not archives.is_hosted(call, mirror, name)):
+    if mirror is not None and (name is None or not archives.is_hosted(call, name)):
         if call.route.pattern.startswith("/repo/"):
             if name is None and not archives.may_read_hosted(call):
                 raise NotFound

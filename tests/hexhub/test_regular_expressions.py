@@ -43,7 +43,7 @@ REVIEWED = {
     "request_matcher.py:_request_pattern": "anchored, and each line matches in one way",
     "rules.py:FILES": "one pass per segment of a path, in the secret scan's process",
     "sources.py:_FROM_KUBERNETES": "names of environment variables, at startup",
-    "upstream_names.py:withheld_among": "fnmatch.translate, which uses atomic groups",
+    "package_sources.py:not_upstream": "fnmatch.translate, which uses atomic groups",
 }
 """Patterns that are superlinear or built at run time, by file and name, and why each is safe."""
 

@@ -48,8 +48,8 @@ OTHER_REPOSITORY = "other_repository"
 class Finding:
     """One reason not to use a release.
 
-    `kind` is `advisory`, `checksum`, `retired`, `rule`, `license`, `cooldown`, `removed` or
-    `unknown`. `id` is the advisory, the rule or the retirement reason.
+    `kind` is `advisory`, `checksum`, `retired`, `rule`, `license`, `cooldown`, `removed`,
+    `withheld` or `unknown`. `id` is the advisory, the rule or the retirement reason.
     """
 
     kind: str
@@ -58,6 +58,14 @@ class Finding:
     text: str
     url: str | None = None
     aliases: tuple[str, ...] = ()
+
+
+WITHHELD = Finding(
+    "withheld",
+    "critical",  # its advisories cannot be fetched, and it may be an imitation
+    "name",
+    "this hub withholds the upstream package, because a local package or a reservation has its name",
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,8 +7,9 @@ from dataclasses import replace
 
 from cluster import View
 from hexhub.domain.catalog import packages
+from hexhub.domain.rules import package_sources
 from hexhub.formats.lockfile import LockedRelease
-from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Removed
+from hexhub.schema import PUBLIC, CachedFile, Package, Removed
 
 
 def infer(view: View, locked: LockedRelease, organizations: Sequence[str]) -> LockedRelease:
@@ -41,8 +42,9 @@ def infer(view: View, locked: LockedRelease, organizations: Sequence[str]) -> Lo
 
 
 def _is_public_name(view: View, name: str) -> bool:
+    claims = package_sources.claims(view, name)
     return (
-        view.get(Package, PUBLIC, name) is not None
+        any(each.repository == PUBLIC for each in claims.packages)
         or view.get(CachedFile, f"packages/{name}") is not None
-        or any(row.wins == "upstream" for row in view.scan(AllowedName, name))
+        or "upstream" in claims.exceptions.values()
     )

@@ -41,7 +41,9 @@ DAYS_MAX = 120
 LINES_MAX = 50
 EVENT_FINDINGS_MAX = 50
 KNOWN_MAX = 2000
-NOTIFIED_KINDS = frozenset({"advisory", "checksum", "retired", "rule", "license", "removed"})
+NOTIFIED_KINDS = frozenset(
+    {"advisory", "checksum", "retired", "rule", "license", "removed", "withheld"}
+)
 """A cooldown expires automatically, and an unknown release is nothing new."""
 LINE_ORGANIZATIONS = re.compile(r"([^/]+)/\S+ \(.*?\): (?:([^/ ]+)/)?")
 """Matches the organizations of the project and of a private package in `format_finding`."""

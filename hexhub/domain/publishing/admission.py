@@ -13,8 +13,9 @@ from datetime import datetime, timedelta
 from enum import Flag, auto
 
 from cluster import View
-from hexhub.domain.catalog import publishing_rules, quotas, resolver
+from hexhub.domain.catalog import packages, publishing_rules, quotas, resolver
 from hexhub.domain.core import provenance, validation
+from hexhub.domain.core.actors import Actor
 from hexhub.domain.operations import locks
 from hexhub.domain.publishing import secret_scans
 from hexhub.domain.rules import upstream_names
@@ -88,6 +89,7 @@ class Submission:
     scan: SecretScan | None = None
     replace: bool = False
     upstream: UpstreamLookup = NO_UPSTREAM
+    publisher: Actor | None = None
 
 
 def check(view: View, submission: Submission) -> None:
@@ -134,6 +136,14 @@ def _check_new_name(view: View, submission: Submission, package: Package | None)
         repository, name = submission.release.repository, submission.release.package
         validation.check({"name": validation.new_package_name(name, repository)})
         upstream_names.check_new(view, repository, name, submission.upstream.clash)
+
+
+def _check_not_private(view: View, submission: Submission, package: Package | None) -> None:
+    release, publisher = submission.release, submission.publisher
+    if package is None and release.repository == PUBLIC and publisher is not None:
+        # Only the publisher's own organizations: a refusal would disclose another one's names.
+        organizations = set(packages.repositories(view, publisher)) - {PUBLIC}
+        upstream_names.check_not_private(view, release.package, sorted(organizations))
 
 
 def _check_not_reserved(view: View, submission: Submission, _: Package | None) -> None:
@@ -236,6 +246,7 @@ _NEW_TARBALL = Action.PUBLISH | Action.APPROVE | Action.IMPORT
 
 CHECKS: tuple[tuple[Callable[[View, Submission, Package | None], None], Action], ...] = (
     (_check_trusted_publisher, Action.PUBLISH | Action.APPROVE | Action.DOCS),
+    (_check_not_private, Action.PUBLISH),
     (_check_new_name, _NEW_TARBALL),
     (_check_not_reserved, _NEW_TARBALL | Action.RESTORE | Action.DOCS | Action.IMPORT_DOCS),
     # The dependencies of an imported release may be imported later, or never.

@@ -96,9 +96,10 @@ def publish(
     earlier = tx.get(Release, repository, name, candidate.version)
     release = releases.new_release(origin.actor, repository, candidate, earlier, now)
     sources = (release.provenance,)
-    admission.check(
-        tx, Submission(Action.PUBLISH, release, now, settings, sources, scan, replace, upstream)
+    submission = Submission(
+        Action.PUBLISH, release, now, settings, sources, scan, replace, upstream, origin.actor
     )
+    admission.check(tx, submission)
     result: Published | Staged
     if needed := publishing_rules.approvals(tx, repository, name):
         row = _new_row(release, candidate.meta, needed, now)

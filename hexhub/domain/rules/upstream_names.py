@@ -1,22 +1,22 @@
-"""Dependency confusion protection: reserved names, and name clashes with the upstream.
+"""Records the claims on package names: reservations, exceptions, conflicts and former names.
 
-A name that is reserved, or was ever published in a local repository, is never requested upstream.
-The request would disclose the name, and the response could be an attacker's package.
+`package_sources` decides which package they leave in the public repository.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Set
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
-from fnmatch import fnmatchcase, translate
 
 import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.core import audit, validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.rules import package_sources
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import (
     PUBLIC,
@@ -26,10 +26,15 @@ from hexhub.schema import (
     Organization,
     Package,
     ReservedName,
+    StagedRelease,
 )
 
 PATTERN = re.compile(r"[a-z0-9_*]{2,128}")
 CLASH = "exists at the upstream; an administrator can allow it"
+PRIVATE = (
+    "is private in {organization}; publish with `--organization {organization}`, or to make it "
+    "public, ask an administrator to run `hexhub package allow hexpm/{name}`"
+)
 WITHHELD, FORK, SERVED = "withheld", "fork", "served"
 
 
@@ -43,35 +48,6 @@ class Conflict:
     state: str = "hosted"
 
 
-def is_withheld(view: View, name: str) -> bool:
-    """Whether this name must never be requested from the upstream. Nothing else decides this."""
-    # Upstream names may contain capitals, which could be used to imitate a local name.
-    lower = name.lower()
-    if _upstream_wins(view, lower):
-        return False
-    if reserved(view, lower) or _is_hosted(view, lower):
-        return True
-    former = view.get(FormerName, lower)
-    return former is not None and former.state == WITHHELD
-
-
-def withheld_among(view: View, names: Iterable[str], ours: Set[str]) -> set[str]:
-    """Apply `is_withheld` to many names. `ours` has at least the names of all hosted packages."""
-    former = {row.name for row in view.scan(FormerName)}
-    patterns = [translate(row.pattern) for row in view.scan(ReservedName)]
-    matches = re.compile("|".join(patterns)).match if patterns else lambda name: None
-    return {
-        name
-        for name in names
-        if (lower := name.lower()) in ours or lower in former or matches(lower)
-        if is_withheld(view, lower)
-    }
-
-
-def _upstream_wins(view: View, name: str) -> bool:
-    return any(row.wins == "upstream" for row in view.scan(AllowedName, name))
-
-
 def _is_hosted(view: View, name: str) -> bool:
     return next(view.find(Package, "name", name), None) is not None
 
@@ -79,16 +55,21 @@ def _is_hosted(view: View, name: str) -> bool:
 def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
     """Keep withholding the name of a package. Call before its rows are deleted.
 
-    A fork is exempt: the administrator allowed it to be published under an upstream package's
-    name, so that package is no later imitation.
+    A fork is exempt: it was published under an upstream package's name, so that package is no
+    later imitation.
     """
+    claims = package_sources.claims(tx, package.name)
     allowed = tx.get(AllowedName, package.name, package.repository)
     # A name with only staged or expired releases has no row that records a clash.
     is_hosted = tx.get(Package, package.repository, package.name) is not None
-    is_fork = _upstream_wins(tx, package.name) or (
-        allowed is not None
-        and (package.clash == "exists" or not is_hosted)
-        and allowed.created_at <= package.created_at
+    is_fork = (
+        "upstream" in claims.exceptions.values()
+        or claims.yields(package)
+        or (
+            allowed is not None
+            and (package.clash == "exists" or not is_hosted)
+            and allowed.created_at <= package.created_at
+        )
     )
     if is_fork and tx.get(FormerName, package.name) is not None:
         return  # a fork does not lift the protection of an earlier package
@@ -116,7 +97,7 @@ def backfill_former(tx: Transaction, names: Iterable[tuple[str, str]], now: date
     for repository, name in names:
         if is_unrecorded(tx, name):
             cached = tx.get(CachedFile, f"packages/{name}") is not None
-            state = SERVED if cached and not reserved(tx, name) else WITHHELD
+            state = SERVED if cached and not package_sources.is_reserved(tx, name) else WITHHELD
             clash = "exists" if cached else "none"
             tx.put(
                 FormerName(
@@ -141,24 +122,30 @@ def move_exception(tx: Transaction, row: AllowedName, target: str) -> None:
 def delete_organization_exception(tx: Transaction, row: AllowedName) -> None:
     """Delete an organization's exception. One that the upstream's package needs moves instead."""
     tx.delete(row)
-    if row.wins == "upstream" and is_withheld(tx, row.name):
+    if (
+        row.wins == "upstream"
+        and package_sources.resolve(tx, row.name) is not PackageSource.UPSTREAM
+    ):
         tx.put(msgspec.structs.replace(row, repository=PUBLIC))
-
-
-def reserved(view: View, name: str) -> bool:
-    """Whether a lower-case name matches a reserved pattern."""
-    return any(fnmatchcase(name, row.pattern) for row in view.scan(ReservedName))
-
-
-def preferred(view: View) -> frozenset[str]:
-    """Return the names that are served from the upstream although a local package exists."""
-    return frozenset(row.name for row in view.scan(AllowedName) if row.wins == "upstream")
 
 
 def check_new(view: View, repository: str, name: str, clash: str) -> None:
     """Raise Invalid for a new name that exists at the upstream, unless the operator allowed it."""
     if clash == "exists" and view.get(AllowedName, name, repository) is None:
         raise Invalid({"name": CLASH})
+
+
+def check_not_private(view: View, name: str, organizations: Iterable[str]) -> None:
+    """Raise Invalid for a new public package that one of these organizations has privately.
+
+    Otherwise, one omitted option would disclose the source of the private package.
+    """
+    allowed = view.get(AllowedName, name, PUBLIC)
+    if allowed is not None and allowed.wins == "own":  # `upstream` only ends a withholding
+        return
+    for each in organizations:
+        if view.get(Package, each, name) is not None or view.count(StagedRelease, each, name):
+            raise Invalid({"name": PRIVATE.format(organization=each, name=name)})
 
 
 def list_unchecked(view: View) -> list[Package]:
@@ -183,11 +170,18 @@ def list_conflicts(view: View) -> list[Conflict]:
     return found
 
 
-def record_clash(tx: Transaction, repository: str, name: str, clash: str) -> None:
-    """Record whether the upstream has a package's name."""
+def record_clash(
+    tx: Transaction, repository: str, name: str, clash: str, since: datetime | None = None
+) -> None:
+    """Record whether the upstream has a package's name, and a time `since` which it has had it.
+
+    A check would have refused the name of an older upstream package, so an unchecked package yields
+    to that one. It never yields to a later one, which may be an imitation.
+    """
     package = tx.get(Package, repository, name)
     if package is not None and package.clash != clash:
-        tx.put(msgspec.structs.replace(package, clash=clash))
+        yields = package.clash == "unchecked" and since is not None and since < package.created_at
+        tx.put(msgspec.structs.replace(package, clash=clash, yields=yields))
 
 
 def record_former_clash(tx: Transaction, name: str) -> None:
@@ -196,18 +190,23 @@ def record_former_clash(tx: Transaction, name: str) -> None:
         tx.put(msgspec.structs.replace(row, clash="exists"))
 
 
-def allow(
-    tx: Transaction, origin: Origin, repository: str, name: str, wins: str, now: datetime
-) -> AllowedName:
-    """Allow a name to be published in a repository although the upstream has it."""
+def check_exception(view: View, repository: str, name: str, wins: str) -> None:
+    """Raise Invalid or NotFound for an exception that cannot be added."""
     validation.check(
         {
             "name": validation.package_name(name),
             "wins": None if wins in ("own", "upstream") else "is invalid",
         }
     )
-    if repository != PUBLIC and tx.get(Organization, repository) is None:
+    if repository != PUBLIC and view.get(Organization, repository) is None:
         raise NotFound(f"no repository {repository}")
+
+
+def allow(
+    tx: Transaction, origin: Origin, repository: str, name: str, wins: str, now: datetime
+) -> AllowedName:
+    """Allow a name to be published in a repository although the upstream has it."""
+    check_exception(tx, repository, name, wins)
     row = AllowedName(name=name, repository=repository, wins=wins, created_at=now)
     tx.put(row)
     former = tx.get(FormerName, name)
@@ -226,13 +225,18 @@ def disallow(tx: Transaction, origin: Origin, repository: str, name: str, now: d
     _record(tx, origin, "name.disallow", now, name=name, repository=repository)
 
 
-def reserve(tx: Transaction, origin: Origin, pattern: object, now: datetime) -> ReservedName:
-    """Reserve a pattern such as `acme_*`. Matching names are never requested upstream."""
+def parse_pattern(pattern: object) -> str:
+    """Return a valid pattern of names. Raises Invalid."""
     if not isinstance(pattern, str) or not PATTERN.fullmatch(pattern) or not pattern.strip("*"):
         raise Invalid({"pattern": "must be a name in lower case, with * for any characters"})
-    row = ReservedName(pattern=pattern, created_at=now)
+    return pattern
+
+
+def reserve(tx: Transaction, origin: Origin, pattern: object, now: datetime) -> ReservedName:
+    """Reserve a pattern such as `acme_*`. Matching names are never requested upstream."""
+    row = ReservedName(pattern=parse_pattern(pattern), created_at=now)
     tx.put(row)
-    _record(tx, origin, "name.reserve", now, pattern=pattern)
+    _record(tx, origin, "name.reserve", now, pattern=row.pattern)
     return row
 
 

@@ -6,6 +6,7 @@ They carry the headers `X-HexHub-Origin: upstream` and `Age`.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import wraps
 from urllib.parse import quote
 
@@ -14,6 +15,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import permissions
 from hexhub.domain.publishing import releases
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import NO_PAGE, HubError, NotFound
 from hexhub.formats import resource_path
 from hexhub.http import not_found_messages, responses
@@ -31,18 +33,18 @@ ORIGIN = "X-HexHub-Origin"
 
 
 def fallback(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
-    """Make a handler fall back to `path` in the upstream API when it raises NotFound."""
+    """Serve `path` from the upstream API instead, if the upstream is the package's source."""
 
     def wrap(handler: Handler) -> Handler:
         @wraps(handler)
         async def handle(call: Call) -> StreamResponse:
-            try:
+            mirror, name = call.hub.mirror, call.path["name"]
+            if mirror is None or repository(call) != PUBLIC:
                 return await handler(call)
-            except NotFound:
-                mirror = call.hub.mirror
-                if mirror is None or repository(call) != PUBLIC:
-                    raise
-                return await _document(call, mirror, call.path["name"], path(call))
+            if call.hub.source_of(PUBLIC, name) is not PackageSource.UPSTREAM:
+                with suppress(NotFound):  # the mirror responds as for any unknown name
+                    return await handler(call)
+            return await _document(call, mirror, name, path(call))
 
         return handle
 
@@ -87,7 +89,7 @@ async def _explain_not_found(call: Call, error: NotFound, *, docs: bool = False)
     mirror, name, version = call.hub.mirror, call.path["name"], call.path.get("version")
     if str(error) != NO_PAGE or mirror is None or version is None or repository(call) != PUBLIC:
         return error
-    if archives.is_hosted(call, mirror, name):
+    if archives.is_hosted(call, name):
         return error
     try:
         if not await mirror.names.may_have_package(name):

@@ -196,7 +196,7 @@ async def _clash(call: Call, repository: str, name: str) -> str:
             upstream_names.check_new(view, repository, name, clash)
         except Invalid:
             why = (
-                "exists at the upstream, and importing it would hide that package; "
+                "exists at the upstream, and importing it could hide that package; "
                 f"to import it anyway: hexhub package allow {repository}/{name}"
             )
             raise Invalid({"name": why}) from None

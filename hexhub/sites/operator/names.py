@@ -9,7 +9,7 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.rules import upstream_names
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import AllowedName, ReservedName
+from hexhub.schema import PUBLIC, AllowedName, ReservedName
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import (
     READ,
@@ -19,6 +19,7 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
+from hexhub.sites.shared import name_changes
 
 routes = Routes(operator_pipeline)
 
@@ -43,27 +44,35 @@ async def list_allowed(call: Call) -> StreamResponse:
 @routes.post("/names/allowed", allow=WRITE)
 @Spec(body={"repository": str, "name": str, "wins": str | None}, status=201)
 async def allow(call: Call) -> StreamResponse:
-    """Allow a name that also exists upstream. `wins` selects the package to serve."""
-    body = call.body
-    row = await call.hub.store.transact(
-        upstream_names.allow,
-        operator_origin(call),
-        str(body.get("repository")),
-        str(body.get("name")),
-        str(body.get("wins", "own")),
-        call.now,
+    """Allow a name that also exists upstream. `wins` selects the package to serve.
+
+    Without `wins`, an organization's exception leaves public URLs as they are. `withholds` names
+    the cached upstream package that is no longer served, at the latest once the name is published.
+    """
+    hub, wins = call.hub, call.body.get("wins")
+    repository, name = str(call.body.get("repository")), str(call.body.get("name"))
+    with hub.store.view() as view:
+        upstream_names.check_exception(view, repository, name, "own" if wins is None else str(wins))
+    wins = str(wins or await name_changes.default_winner(hub, repository, name))
+    effects = {
+        "withholds": name_changes.withheld_by_exception(hub, repository, name, wins),
+        "overridden_by": name_changes.overriding(hub, repository, name) if wins == "own" else [],
+    }
+    row = await hub.store.transact(
+        upstream_names.allow, operator_origin(call), repository, name, wins, call.now
     )
-    return json_response(_allowed(row), 201)
+    return json_response(_allowed(row) | effects, 201)
 
 
 @routes.delete("/names/allowed/{repository}/{name}", allow=WRITE)
 async def disallow(call: Call) -> StreamResponse:
     """Revoke the exception for a name that also exists upstream."""
     repository, name = call.path["repository"], call.path["name"]
+    withholds = name_changes.withheld_by_removal(call.hub, repository, name)
     await call.hub.store.transact(
         upstream_names.disallow, operator_origin(call), repository, name, call.now
     )
-    return json_response({"repository": repository, "name": name})
+    return json_response({"repository": repository, "name": name, "withholds": withholds})
 
 
 @routes.get("/names/clashes", allow=READ)
@@ -71,10 +80,19 @@ async def disallow(call: Call) -> StreamResponse:
 async def clashes(call: Call) -> StreamResponse:
     """Hosted and former package names that exist at the upstream, or could not be checked yet."""
     with call.hub.store.view() as view:
-        return list_response(
-            call,
-            [asdict(each) for each in upstream_names.list_conflicts(view)],
-        )
+        conflicts = upstream_names.list_conflicts(view)
+    return list_response(
+        call,
+        conflicts,
+        lambda each: asdict(each) | {"source": call.hub.source_of(PUBLIC, each.name).value},
+    )
+
+
+@routes.get("/names/withheld", allow=READ)
+@Spec(paginated=True)
+async def list_withheld(call: Call) -> StreamResponse:
+    """Cached upstream packages that a local package or a reservation withholds."""
+    return list_response(call, [{"name": name} for name in await name_changes.withheld(call.hub)])
 
 
 @routes.get("/names/reserved", allow=READ)
@@ -95,10 +113,10 @@ async def list_reserved(call: Call) -> StreamResponse:
 @Spec(body={"pattern": str}, status=201)
 async def reserve(call: Call) -> StreamResponse:
     """Reserve names by a pattern."""
-    row = await call.hub.store.transact(
-        upstream_names.reserve, operator_origin(call), call.body.get("pattern"), call.now
-    )
-    return json_response({"pattern": row.pattern}, 201)
+    pattern = upstream_names.parse_pattern(call.body.get("pattern"))
+    withholds = await name_changes.withheld_by_reservation(call.hub, pattern)
+    await call.hub.store.transact(upstream_names.reserve, operator_origin(call), pattern, call.now)
+    return json_response({"pattern": pattern, "withholds": withholds}, 201)
 
 
 @routes.delete("/names/reserved/{pattern}", allow=WRITE)

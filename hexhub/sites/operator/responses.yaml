@@ -187,11 +187,12 @@ routes:
   DELETE /upstreams/{name}: {name: str}
   GET /upstreams/{name}/test: *upstream
   GET /names/allowed: [*allowed_name]
-  POST /names/allowed: *allowed_name
-  DELETE /names/allowed/{repository}/{name}: {repository: str, name: str}
-  GET /names/clashes: [{repository: str, name: str, clash: str, state: str}]
+  POST /names/allowed: {<<: *allowed_name, withholds: [str], overridden_by: [str]}
+  DELETE /names/allowed/{repository}/{name}: {repository: str, name: str, withholds: [str]}
+  GET /names/clashes: [{repository: str, name: str, clash: str, state: str, source: str}]
+  GET /names/withheld: [{name: str}]
   GET /names/reserved: [{pattern: str, created_at: time}]
-  POST /names/reserved: {pattern: str}
+  POST /names/reserved: {pattern: str, withholds: [str]}
   DELETE /names/reserved/{pattern}: {pattern: str}
   GET /networks: [*network]
   POST /networks: *network

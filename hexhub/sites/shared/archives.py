@@ -7,6 +7,7 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
 from hexhub.domain.publishing.admission import PACKAGE_WINDOW
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import NotFound
 from hexhub.formats import resource_path
 from hexhub.http import blobs
@@ -14,7 +15,7 @@ from hexhub.http.call import Call
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.mirror.mirror import Mirror
-from hexhub.schema import PUBLIC, Package, Release
+from hexhub.schema import PUBLIC, Release
 from hexhub.sites import repo_mirror
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
 
@@ -39,12 +40,9 @@ def may_read_hosted(call: Call) -> bool:
     return call.hub.anonymous_read == "true" or permissions.may_fetch_public(call.actor)
 
 
-def is_hosted(call: Call, mirror: Mirror, name: str) -> bool:
-    """Whether the caller gets a hosted package of this name instead of the upstream's."""
-    if name in mirror.preferred or not may_read_hosted(call):
-        return False
-    with call.hub.store.view() as view:
-        return view.get(Package, PUBLIC, name) is not None
+def is_hosted(call: Call, name: str) -> bool:
+    """Whether the caller gets this hub's own package of this name instead of the upstream's."""
+    return may_read_hosted(call) and call.hub.source_of(PUBLIC, name) is PackageSource.HOSTED
 
 
 def allow_caching(
@@ -76,7 +74,7 @@ async def tarball(call: Call, file: str) -> StreamResponse:
     hub = call.hub
     path = f"tarballs/{file}"
     mirror = mirror_of(call)
-    if mirror is not None and not is_hosted(call, mirror, file.partition("-")[0]):
+    if mirror is not None and not is_hosted(call, file.partition("-")[0]):
         return await repo_mirror.tarball(call, mirror, path, cache_scope(call))
     release = _release(call, path)
     with repo_mirror.report_refusals(call):
@@ -108,7 +106,7 @@ async def docs_archive(call: Call, file: str) -> StreamResponse:
     """Serve a release's docs archive."""
     path = f"docs/{file}"
     mirror = mirror_of(call)
-    if mirror is not None and not is_hosted(call, mirror, file.partition("-")[0]):
+    if mirror is not None and not is_hosted(call, file.partition("-")[0]):
         return await repo_mirror.docs_archive(call, mirror, path, cache_scope(call))
     release = _release(call, path)
     if release.docs_checksum is None:

@@ -12,6 +12,7 @@ from itertools import takewhile
 
 from hexhub.derived.release_lists import ReleaseList
 from hexhub.domain.catalog import packages
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.formats.version import Version, is_stable
 from hexhub.hub import Hub
@@ -89,7 +90,7 @@ async def of_package(hub: Hub, found: VisiblePackage) -> Availability:
 
 
 async def _of_hosted(hub: Hub, repository: str, name: str, listed: ReleaseList) -> Availability:
-    if repository == PUBLIC and hub.mirror is not None and name in hub.mirror.preferred:
+    if hub.source_of(repository, name) is not PackageSource.HOSTED:
         return Availability(listed, {each.version: UPSTREAM_PREFERRED for each in listed.all})
     return Availability(listed, await hub.registry.filtered.blocked(repository, name))
 
@@ -118,11 +119,10 @@ async def blocked_in_list(
 
     Only a package whose listed version is blocked has all of its releases evaluated.
     """
-    preferred = hub.mirror.preferred if hub.mirror is not None else frozenset[str]()
     found = {}
     for repository, name, version in entries:
         if not version or not (
-            name in preferred
+            hub.source_of(repository, name) is not PackageSource.HOSTED
             if repository == PUBLIC
             else hub.registry.filtered.is_blocked(repository, name, version)
         ):

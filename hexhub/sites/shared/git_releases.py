@@ -8,6 +8,7 @@ from functools import cache
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import pins, registry, resolver
 from hexhub.domain.catalog.snippets import dependency_snippets
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Package, Release
@@ -20,7 +21,7 @@ def permitted(hub: Hub, repository: str, name: str) -> list[Release] | None:
 
     Returns None unless this hub serves its own package of that name.
     """
-    if repository == PUBLIC and hub.mirror is not None and name in hub.mirror.preferred:
+    if hub.source_of(repository, name) is not PackageSource.HOSTED:
         return None
     with hub.store.view() as view:
         if view.get(Package, repository, name) is None:

@@ -162,6 +162,9 @@ def remedy(each: CheckedRelease) -> str:
     """Return advice for resolving a release's findings, such as `update to 1.4.1`."""
     if any(one.kind == "checksum" for one in each.findings):
         return "find out whether the release or the lock file was changed, then lock it again"
+    if lock_findings.WITHHELD in each.findings:
+        allow = f"hexhub package allow hexpm/{each.release.name} --wins upstream"
+        return f"depend on the local package, or ask an administrator to run `{allow}`"
     if each.clean:
         return f"update to {each.clean}"
     if each.held_by:

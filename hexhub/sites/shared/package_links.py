@@ -19,6 +19,7 @@ from urllib.parse import quote
 import msgspec
 
 from hexhub.derived import change_counters
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Package, Release
 from hexhub.sites.shared import docs_urls
@@ -123,7 +124,6 @@ async def _resolve(call: Call, release: Release, names: list[str]) -> dict[str, 
     visible = tuple(dict.fromkeys((release.repository, PUBLIC)))
     # ExDoc links to the OTP application, whose name can differ from the package's.
     declared = {name: each for each in release.requirements for name in (each.package, each.app)}
-    preferred = call.hub.mirror.preferred if call.hub.mirror else ()
     _track(call, visible, [declared[name].package if name in declared else name for name in names])
 
     def locate(name: str) -> DocsTarget | None:
@@ -139,8 +139,8 @@ async def _resolve(call: Call, release: Release, names: list[str]) -> dict[str, 
                 return DocsTarget(requirement.repository, name, None) if valid else None
         with call.hub.store.view() as view:
             for repository in repositories:
-                shadowed = repository == PUBLIC and name in preferred
-                if not shadowed and view.get(Package, repository, name) is not None:
+                exists = view.get(Package, repository, name) is not None
+                if exists and call.hub.source_of(repository, name) is PackageSource.HOSTED:
                     return DocsTarget(repository, name, None)
         return None
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from hexhub.domain.catalog import advisories, registry
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire
@@ -34,8 +35,7 @@ async def package_evaluator(
         if repository != PUBLIC and view.get(Organization, repository) is None:
             raise NotFound(f"no repository {repository[:100]}")
         ours = view.get(Package, PUBLIC, name) is not None
-    preferred = hub.mirror.preferred if hub.mirror is not None else frozenset[str]()
-    if repository == PUBLIC and ours and name not in preferred:
+    if repository == PUBLIC and ours and hub.source_of(repository, name) is PackageSource.HOSTED:
         free = Verdict(
             False, None, "it is published here, and the rules of hexpm apply to upstream packages"
         )

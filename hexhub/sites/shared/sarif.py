@@ -24,6 +24,7 @@ TITLES = {
     "license": "License blocked by the rule '{id}'",
     "cooldown": "Release in the cooldown of the rule '{id}'",
     "removed": "Removed release ({id})",
+    "withheld": "Withheld upstream package",
     "unknown": "Unknown release",
 }
 """These SARIF rules are shared between packages, so a title must not describe any one of them."""

@@ -9,6 +9,7 @@ from cluster import View
 from hexhub.domain.catalog import packages
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import sources
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import Invalid, Malformed, NotFound
 from hexhub.formats import outbound_url, resource_path
 from hexhub.formats.build_downloads import PackageNifs
@@ -66,7 +67,7 @@ async def package_nifs(hub: Hub, name: str, version: str, *, may_read_hosted: bo
     if resource is None or resource.name != name:
         raise NotFound
     mirror = hub.mirror
-    if may_read_hosted and (mirror is None or name not in mirror.preferred):
+    if may_read_hosted and hub.source_of(PUBLIC, name) is PackageSource.HOSTED:
         with hub.store.view() as view:
             release = packages.get_release(view, PUBLIC, name, version)
         if release is not None:

@@ -31,6 +31,7 @@ READ = (
     "GET /names/allowed",
     "GET /names/clashes",
     "GET /names/reserved",
+    "GET /names/withheld",
     "GET /networks",
     "GET /notice",
     "GET /sources",

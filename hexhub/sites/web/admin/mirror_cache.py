@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.core import audit
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.version import Version
 from hexhub.http.call import Call
@@ -108,9 +109,9 @@ async def list_cached(call: Call) -> StreamResponse:
 
 def _shadow(call: Call, mirror: Mirror, name: str) -> str | None:
     """Return the side served in a name conflict (`own` or `upstream`), or None without one."""
-    if name.lower() not in mirror.own_names:
+    if name.lower() not in mirror.names.hosted:
         return None
-    return "upstream" if name.lower() in mirror.preferred else "own"
+    return "upstream" if mirror.names.source(name) is PackageSource.UPSTREAM else "own"
 
 
 @routes.get("/kept/{name}", allow=pipeline.READ_ACCESS)

@@ -10,9 +10,10 @@ from hexhub.domain.rules import upstream_names
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import AllowedName, CachedFile, ReservedName
+from hexhub.schema import PUBLIC, AllowedName, CachedFile, ReservedName
+from hexhub.sites.shared import name_changes
 from hexhub.sites.web.admin import pipeline, quotas
-from hexhub.sites.web.common import form_errors, pages
+from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -31,6 +32,7 @@ def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response
             "names.html",
             status=422 if errors else 200,
             clashes=clashes,
+            sources={each.name: call.hub.source_of(PUBLIC, each.name).value for each in clashes},
             kept={each.name for each in clashes if view.get(CachedFile, f"packages/{each.name}")},
             allowed=list(view.scan(AllowedName)),
             reserved=list(view.scan(ReservedName)),
@@ -41,14 +43,17 @@ def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response
 @routes.post("/names/allow", allow=pipeline.WRITE_ACCESS)
 async def allow(call: Call) -> StreamResponse:
     """Add an exception for a conflicting name and select the package to serve."""
+    hub, wins = call.hub, form_text(call, "wins")
+    repository, name = form_text(call, "repository"), form_text(call, "name")
     try:
-        await call.hub.store.transact(
-            upstream_names.allow,
-            call.origin,
-            form_text(call, "repository"),
-            form_text(call, "name"),
-            form_text(call, "wins"),
-            call.now,
+        with hub.store.view() as view:
+            upstream_names.check_exception(view, repository, name, wins or "own")
+        wins = wins or await name_changes.default_winner(hub, repository, name)
+        lockouts.check_withheld(
+            call, name_changes.withheld_by_exception(hub, repository, name, wins)
+        )
+        await hub.store.transact(
+            upstream_names.allow, call.origin, repository, name, wins, call.now
         )
     except Invalid as error:
         return _names(call, form_errors.field_messages(error.errors))
@@ -60,13 +65,9 @@ async def allow(call: Call) -> StreamResponse:
 @routes.post("/names/disallow", allow=pipeline.WRITE_ACCESS)
 async def disallow(call: Call) -> StreamResponse:
     """Remove the exception for a conflicting name."""
-    await call.hub.store.transact(
-        upstream_names.disallow,
-        call.origin,
-        form_text(call, "repository"),
-        form_text(call, "name"),
-        call.now,
-    )
+    repository, name = form_text(call, "repository"), form_text(call, "name")
+    lockouts.check_withheld(call, name_changes.withheld_by_removal(call.hub, repository, name))
+    await call.hub.store.transact(upstream_names.disallow, call.origin, repository, name, call.now)
     return pages.redirect("/admin/names")
 
 
@@ -74,9 +75,9 @@ async def disallow(call: Call) -> StreamResponse:
 async def reserve(call: Call) -> StreamResponse:
     """Reserve names by a pattern."""
     try:
-        await call.hub.store.transact(
-            upstream_names.reserve, call.origin, form_text(call, "pattern"), call.now
-        )
+        pattern = upstream_names.parse_pattern(form_text(call, "pattern"))
+        lockouts.check_withheld(call, await name_changes.withheld_by_reservation(call.hub, pattern))
+        await call.hub.store.transact(upstream_names.reserve, call.origin, pattern, call.now)
     except Invalid as error:
         return _names(call, form_errors.field_messages(error.errors))
     return pages.redirect("/admin/names")

@@ -135,4 +135,4 @@ async def check_connection(call: Call) -> StreamResponse:
     """Send a request to the upstream now, and show the result."""
     if call.hub.mirror is None:
         raise NotFound
-    return _page(call, trials=await upstream_check.run_checks(call.hub.mirror, call.hub.store))
+    return _page(call, trials=await upstream_check.run_checks(call.hub.mirror))

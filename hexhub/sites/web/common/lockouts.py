@@ -6,6 +6,7 @@ so that they reveal nothing before the domain rejects it.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from aiohttp.web import Response
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from cluster import View
 
 FIELD = "confirm_lockout"
+NAMES_SHOWN = 20
 
 
 class ConfirmationRequired(Exception):
@@ -62,6 +64,21 @@ def _warn_of_few_approvers(call: Call, required: int, eligible: set[str]) -> Non
             f"cannot get enough approvals. Lowering the requirement takes {required + 1} approvers.",
             "Add another administrator or full owner first. Otherwise, only the hub's operator "
             "can approve such a release or lower the requirement, using the CLI.",
+        )
+
+
+def check_withheld(call: Call, names: Sequence[str]) -> None:
+    """Warn before cached upstream packages are withheld. Authorize first.
+
+    The warning is raised as ConfirmationRequired, unless the user has already confirmed it.
+    """
+    if names:
+        more = f" and {len(names) - NAMES_SHOWN} more" if names[NAMES_SHOWN:] else ""
+        _warn(
+            call,
+            f"This withholds {pluralize(len(names), 'upstream package')} that this hub has served: "
+            f"{', '.join(names[:NAMES_SHOWN])}{more}.",
+            "Builds that depend on a withheld package fail, even with a lock file.",
         )
 
 

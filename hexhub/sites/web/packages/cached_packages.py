@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 
 from hexhub.derived import table_scans
 from hexhub.errors import HubError
-from hexhub.schema import CachedFile
+from hexhub.schema import PUBLIC, CachedFile, Package
 from hexhub.search import Query
 
 if TYPE_CHECKING:
@@ -68,15 +68,25 @@ async def _read(hub: Hub) -> dict[str, list[CachedPackage]]:
                 continue
             name, _, version = file.removesuffix(KINDS[kind]).partition("-")
             known = found[kind].get(name)
-            if name not in hub.mirror.own_names and (known is None or known.at < row.fetched_at):
+            if known is None or known.at < row.fetched_at:
                 found[kind][name] = CachedPackage(name, version, row.fetched_at)
     for each in found.values():
-        for name in hub.mirror.names.withheld_among(each):
+        for name in _hidden(hub, each):
             del each[name]
     return {
         kind: sorted(each.values(), key=lambda one: one.at, reverse=True)
         for kind, each in found.items()
     }
+
+
+def _hidden(hub: Hub, names: Collection[str]) -> set[str]:
+    """The names whose page does not show the upstream's package."""
+    assert hub.mirror is not None
+    with hub.store.view() as view:
+        hosted = {
+            name for name in hub.mirror.names.hosted & {*names} if view.get(Package, PUBLIC, name)
+        }
+    return hosted | hub.mirror.names.withheld_among(names)
 
 
 async def search(hub: Hub, query: Query) -> tuple[list[CachedPackage], list[str]]:
@@ -93,9 +103,9 @@ async def search(hub: Hub, query: Query) -> tuple[list[CachedPackage], list[str]
 
     cached = [each for each in await newest(hub) if wanted in each.name]
     cached.sort(key=lambda each: rank(each.name))
-    known = {each.name for each in cached} | hub.mirror.own_names
+    known = {each.name for each in cached}
     more = [name for name in await names(hub) if wanted in name and name not in known]
-    more = list(set(more) - hub.mirror.names.withheld_among(more))
+    more = list(set(more) - _hidden(hub, more))
     return cached[:FOUND_MAX], heapq.nsmallest(FOUND_MAX, more, key=rank)
 
 

@@ -12,7 +12,8 @@ from hexhub.domain.catalog import downloads, owners, package_history, publishing
 from hexhub.domain.core import audit, provenance
 from hexhub.domain.publishing import secret_scans
 from hexhub.domain.publishing.releases import REASONS
-from hexhub.domain.rules import upstream_names
+from hexhub.domain.rules import package_sources
+from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import NotFound
 from hexhub.formats.version import sort_key
@@ -212,7 +213,11 @@ def _has_page(view: View, requirement: Requirement, theirs: Collection[str]) -> 
     repository, name = requirement.repository, requirement.package
     if view.get(Package, repository, name) is not None:
         return True
-    return repository == PUBLIC and name in theirs and not upstream_names.is_withheld(view, name)
+    return (
+        repository == PUBLIC
+        and name in theirs
+        and package_sources.resolve(view, name) is PackageSource.UPSTREAM
+    )
 
 
 def _links(package: Package) -> Iterator[tuple[str, str | None]]:

@@ -243,8 +243,9 @@ async def test_review_form_is_bound_to_the_docs(mara, reviewer):
 
 async def test_review_page_shows_a_dependencys_repository(hub, mara, reviewer):
     await ask(hub, 0)
-    for repository, version in (("acme", "1.0.1"), ("hexpm", "1.1.0")):
+    for repository in ("hexpm", "acme"):
         await mara.publish(package("util"), repository=repository)
+    for repository, version in (("acme", "1.0.1"), ("hexpm", "1.1.0")):
         needs = {"util": Requirement("~> 1.0", repository=repository)}
         await mara.publish(package("core", version, requirements=needs), repository="acme")
         await ask(hub, 1)

@@ -1,0 +1,83 @@
+"""Previews which cached upstream packages a change to the name rules withholds.
+
+Builds depend on a cached package, so forms ask for confirmation, and commands name it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from fnmatch import fnmatchcase
+
+from hexhub.derived import time_slices
+from hexhub.domain.rules import package_sources
+from hexhub.domain.rules.package_sources import Claims, PackageSource
+from hexhub.hub import Hub
+from hexhub.schema import PUBLIC
+
+ENTRIES = "packages/"
+
+
+async def default_winner(hub: Hub, repository: str, name: str) -> str:
+    """Return `wins` for an exception without one. An organization's never changes public URLs."""
+    if repository == PUBLIC or hub.mirror is None:
+        return "own"
+    clash = await hub.mirror.names.check_collision(name)
+    claims = _claims(hub, name)
+    if repository in claims.exceptions:
+        return claims.exceptions[repository]
+    # A name that the upstream lacks must stay protected from a later imitation.
+    return "upstream" if claims.source is PackageSource.UPSTREAM and clash != "none" else "own"
+
+
+def overriding(hub: Hub, repository: str, name: str) -> list[str]:
+    """Return the other repositories whose exception keeps the upstream's package in place."""
+    exceptions = _claims(hub, name).exceptions
+    return [each for each, wins in exceptions.items() if wins == "upstream" and each != repository]
+
+
+def withheld_by_exception(hub: Hub, repository: str, name: str, wins: str) -> list[str]:
+    """Return the name if an exception withholds it, now or when the package is published."""
+    before = _claims(hub, name)
+    after = replace(before, exceptions={**before.exceptions, repository: wins}, protected=True)
+    return _if_withheld(hub, before, after) if wins == "own" else []
+
+
+def withheld_by_removal(hub: Hub, repository: str, name: str) -> list[str]:
+    """Return the name if removing an exception withholds it."""
+    before = _claims(hub, name)
+    others = {each: wins for each, wins in before.exceptions.items() if each != repository}
+    return _if_withheld(hub, before, replace(before, exceptions=others))
+
+
+async def withheld_by_reservation(hub: Hub, pattern: str) -> list[str]:
+    """Return the names that a valid pattern withholds."""
+    names = [name for name in await _cached_names(hub) if fnmatchcase(name.lower(), pattern)]
+    found = await time_slices.read(hub.store, names, package_sources.claims)
+    return [each.name for each in found if _withholds(each, replace(each, protected=True))]
+
+
+async def withheld(hub: Hub) -> list[str]:
+    """Return the cached upstream packages that are not served."""
+    names = await _cached_names(hub)
+    return sorted(hub.mirror.names.withheld_among(names)) if hub.mirror else []
+
+
+def _claims(hub: Hub, name: str) -> Claims:
+    with hub.store.view() as view:
+        return package_sources.claims(view, name)
+
+
+def _withholds(before: Claims, after: Claims) -> bool:
+    return before.source is PackageSource.UPSTREAM and after.source is not PackageSource.UPSTREAM
+
+
+def _if_withheld(hub: Hub, before: Claims, after: Claims) -> list[str]:
+    is_cached = hub.mirror is not None and hub.mirror.copies.get(ENTRIES + before.name) is not None
+    return [before.name] if is_cached and _withholds(before, after) else []
+
+
+async def _cached_names(hub: Hub) -> list[str]:
+    if hub.mirror is None:
+        return []
+    batches = hub.mirror.copies.batches(ENTRIES)
+    return [row.path.removeprefix(ENTRIES) async for rows in batches for row in rows]
