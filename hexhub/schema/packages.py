@@ -95,8 +95,15 @@ class Release(Record, kw_only=True):
     """The last replaced tarballs and docs, which a removal erases. These are not references."""
     backport_licenses: tuple[str, ...] | None = None
     """The licenses of a backport that declared other licenses than its package."""
+    replaced_at: datetime | None = None
+    """When another tarball last replaced this version's."""
     created_at: datetime
     updated_at: datetime
+
+    @property
+    def content_date(self) -> datetime:
+        """Since when this tarball has been published. Cooldowns and retention count from it."""
+        return max(self.created_at, self.replaced_at or self.created_at)
 
     @property
     def has_docs(self) -> bool:

@@ -101,7 +101,7 @@ def _release(
         if retirement
         else None,
         advisory_indexes=advisory_indexes,
-        published_at=release.created_at,
+        published_at=release.content_date,
         backport_licenses=release.backport_licenses,
     )
 

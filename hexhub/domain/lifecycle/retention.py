@@ -200,7 +200,7 @@ def _unneeded(view: View, row: Retention, package: str, now: datetime) -> list[R
     old = [
         each
         for each in covered[row.keep :]
-        if not each.brought_back and now - each.created_at > age
+        if not each.brought_back and now - each.content_date > age
     ]
     if not old:
         return []

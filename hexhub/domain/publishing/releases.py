@@ -95,6 +95,11 @@ def put(
             tx.put(Owner(repository=repository, package=name, username=release.publisher))
     earlier = tx.get(Release, repository, name, release.version)
     release = objects.superseding(release, earlier)
+    if earlier is not None:
+        is_same = earlier.outer_checksum == release.outer_checksum
+        release = msgspec.structs.replace(
+            release, replaced_at=earlier.replaced_at if is_same else now
+        )
     growth = release.size - (earlier.size if earlier else 0)
     quotas.charge(tx, repository, size=growth, packages=int(new))
     declared = meta.licenses

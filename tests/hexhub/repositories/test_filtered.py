@@ -103,6 +103,28 @@ async def test_a_cooldown_ends_by_itself_on_every_resource(acme: TestHub, mara: 
     assert (await mara.get("/repos/acme/tarballs/core-1.0.0.tar")).status == 200
 
 
+async def test_a_different_tarball_restarts_the_cooldown(acme, mara):
+    await rule(acme, "cooldown", "core", value="7d")
+    acme.clock.advance(8 * 86400)
+    release, path = (
+        "/api/repos/acme/packages/core/releases/1.0.0",
+        "/repos/acme/tarballs/core-1.0.0.tar",
+    )
+    same, inserted_at = (await mara.get(path)).body, (await mara.get(release)).value["inserted_at"]
+    changed = package("core", text="changed")
+    for days, tarball, status in (
+        (0, same, 200),
+        (0, changed, 403),
+        (6, changed, 403),
+        (2, changed, 200),
+    ):
+        acme.clock.advance(days * 86400)
+        assert (await mara.publish(tarball, repository="acme", replace=True)).status == 200
+        assert (await mara.get(path)).status == status
+        assert ("1.0.0" in await of_core(acme, mara)) == (status == 200)
+    assert (await mara.get(release)).value["inserted_at"] == inserted_at
+
+
 async def test_what_is_published_or_retired_later_is_judged_too(
     acme: TestHub, mara: Person
 ) -> None:

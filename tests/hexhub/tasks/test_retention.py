@@ -52,6 +52,14 @@ async def test_what_is_old_and_beyond_the_newest_goes(hub: TestHub, mara: Person
     assert "1.0.0" not in (await going(hub, keep=1, only="all"))["core"]
 
 
+async def test_a_replaced_release_is_as_old_as_its_tarball(hub, mara):
+    hub.clock.ahead = timedelta(days=100)
+    assert await going(hub, keep=4) == {"core": ["1.0.0-dev.1"]}
+    changed = package("core", "1.0.0-dev.1", "changed")
+    assert (await mara.publish(changed, repository="acme", replace=True)).status == 200
+    assert await going(hub, keep=4) == {}
+
+
 async def test_what_somebody_uses_stays(hub: TestHub, mara: Person) -> None:
     hub.clock.ahead = timedelta(days=100)
     needs = {"core": Requirement("== 1.0.0-dev.2", repository="acme")}
