@@ -7,6 +7,7 @@ docs/protocol/api.md#publishing. Checks that read tables are in `admission`.
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
@@ -48,12 +49,18 @@ class Candidate:
 
 
 def check(
-    tarball: Tarball, repository: str, *, new: bool, warnings: list[str] | None = None
+    tarball: Tarball,
+    repository: str,
+    *,
+    new: bool,
+    vendors: Collection[str] = (),
+    warnings: list[str] | None = None,
 ) -> Candidate:
     """Validate a tarball's metadata and return it as a `Candidate`. Raises Invalid.
 
     Reads no tables.
     `new`: its package does not exist yet, so its name must not be reserved.
+    `vendors`: the organization's named upstreams, on which its packages may depend.
     `warnings`: for an import, receives the violations of rules that apply only to new releases.
     """
     metadata = tarball.metadata
@@ -65,7 +72,7 @@ def check(
         }
     )
     requirements, requirement_problems = _requirements(
-        metadata.get("requirements"), repository, warnings
+        metadata.get("requirements"), repository, vendors, warnings
     )
     validation.check(
         {
@@ -222,7 +229,7 @@ def _is_requirement(text: str) -> bool:
 
 
 def _requirements(
-    value: object, repository: str, warnings: list[str] | None
+    value: object, repository: str, vendors: Collection[str], warnings: list[str] | None
 ) -> tuple[tuple[Requirement, ...], dict[str, str] | None]:
     if value in (None, [], {}):
         return (), None
@@ -231,7 +238,7 @@ def _requirements(
     found: list[Requirement] = []
     problems: dict[str, str] = {}
     for name, fields in value.items():
-        outcome = _requirement(name, fields, repository, warnings)
+        outcome = _requirement(name, fields, repository, vendors, warnings)
         if isinstance(outcome, Requirement):
             found.append(outcome)
         else:
@@ -241,7 +248,11 @@ def _requirements(
 
 
 def _requirement(
-    name: object, fields: object, repository: str, warnings: list[str] | None
+    name: object,
+    fields: object,
+    repository: str,
+    vendors: Collection[str],
+    warnings: list[str] | None,
 ) -> Requirement | str:
     """Parse one requirement, or return an error message."""
     if not isinstance(fields, dict):
@@ -260,7 +271,7 @@ def _requirement(
         return problem
     # a client that calls this hub "hub" writes "hub:acme" for the organization acme
     source = str(source).rpartition(":")[2]
-    if source not in (PUBLIC, repository):
+    if source not in (PUBLIC, repository, *vendors):
         allowed = f'public repository "{PUBLIC}"'
         if repository != PUBLIC:
             allowed += f' or current repository "{repository}"'

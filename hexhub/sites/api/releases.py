@@ -10,6 +10,7 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import downloads
 from hexhub.domain.core import validation
+from hexhub.domain.operations import upstreams
 from hexhub.domain.publishing import admission, approvals, candidates, releases, requirements
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.errors import Invalid
@@ -95,7 +96,7 @@ async def publish_named(call: Call) -> StreamResponse:
         if read.metadata.get("name") != call.path["name"]:
             raise Invalid({"name": "metadata does not match package name"})
         known = known_package(call, call.path["name"])
-        candidate = candidates.check(read, repository(call), new=known is None)
+        candidate = _check_candidate(call, read, new=known is None)
         return await _publish(call, spooled, candidate, read, reading.scanned)
 
 
@@ -121,7 +122,7 @@ async def publish(call: Call) -> StreamResponse:
         with call.hub.store.view() as view:
             permissions.require_owner(view, call.actor, repository(call), name, "maintainer")
         whole = await reading.parse_all()
-        candidate = candidates.check(whole, repository(call), new=known is None)
+        candidate = _check_candidate(call, whole, new=known is None)
         return await _publish(call, spooled, candidate, whole, reading.scanned)
 
 
@@ -180,6 +181,12 @@ async def _publish(
         if published.replaced
         else f"/api/packages/{release.package}/releases/{release.version}",
     )
+
+
+def _check_candidate(call: Call, read: Tarball, *, new: bool) -> Candidate:
+    with call.hub.store.view() as view:
+        vendors = [each.name for each in upstreams.of_organization(view, repository(call))]
+    return candidates.check(read, repository(call), new=new, vendors=vendors)
 
 
 def _in_one_line(warnings: Sequence[str]) -> str:

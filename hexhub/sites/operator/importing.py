@@ -15,6 +15,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.operations import upstreams
 from hexhub.domain.publishing import candidates, imports, releases, requirements
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest, HubError, Invalid, Malformed, NotFound
@@ -140,8 +141,9 @@ async def import_release(call: Call) -> StreamResponse:
         _compare(call, read)
         with hub.store.view() as view:
             new = view.get(Package, repository, name) is None
+            vendors = [each.name for each in upstreams.of_organization(view, repository)]
         warnings: list[str] = []
-        candidate = candidates.check(read, repository, new=new, warnings=warnings)
+        candidate = candidates.check(read, repository, new=new, vendors=vendors, warnings=warnings)
         # These may be imported after this release.
         private = call.query.get("private_dependencies", "").split()
         candidate = requirements.assign(repository, candidate, private)

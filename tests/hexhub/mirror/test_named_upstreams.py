@@ -12,7 +12,7 @@ from hexhub.formats import registry as wire, signing_key
 from hexhub.schema import CachedFile, CachedFileUse, NamedUpstream
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person
-from tests.hexhub.packages import package
+from tests.hexhub.packages import Requirement, package
 from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, with_vendor
 from tests.support.polling import eventually
 
@@ -65,6 +65,21 @@ async def test_only_credentials_of_the_organization_can_fetch_even_from_the_cach
     assert (await other.get(f"/upstreams/oban/{TARBALL}")).status == 200
     await hub.disable("lena")
     assert (await other.get(f"/upstreams/oban/{TARBALL}")).status == 404
+
+
+async def test_only_its_organizations_packages_may_depend_on_an_upstream(tmp_path, upstream_keys):
+    async with with_vendor(tmp_path, upstream_keys[0], dependency_check="upstream") as world:
+        await world.add()
+        await world.hub.organization("zenith", world.mara)
+        jobs = package("jobs", requirements={"oban_pro": Requirement("~> 1.0", repository="oban")})
+        for repository, status in (("hexpm", 422), ("zenith", 422), ("acme", 201)):
+            assert (await world.mara.publish(jobs, repository=repository)).status == status
+        key = signing_key.load_public_key(world.hub.hub.keys.public_key_pem)
+        body = (await world.mara.get("/repos/acme/packages/jobs")).body
+        (release,) = wire.decode_package(wire.unseal(body, key, size_max=1000)).releases
+        assert [(each.repository, each.package) for each in release.dependencies] == [
+            ("oban", "oban_pro")
+        ]
 
 
 async def test_upstreams_path_serves_no_other_repository(world):
