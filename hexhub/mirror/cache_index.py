@@ -235,9 +235,19 @@ class CacheIndex:
         if self._flushing is None or self._flushing.done():
             self._flushing = asyncio.get_running_loop().create_task(self._flush_soon())
 
+    def _writable_uses(self) -> Iterator[CachedFileUse]:
+        """The table ignores the use of a file without a row, so a use waits for its row."""
+        for key, use in self._uses.items():
+            path = self.path_of(key)
+            if path not in self._arriving and path not in self._waiting:
+                yield use
+
+    def _has_pending(self) -> bool:
+        return bool(self._waiting) or next(self._writable_uses(), None) is not None
+
     async def _flush_soon(self) -> None:
         failures = 0
-        while (self._waiting or self._uses) and failures < ATTEMPTS_MAX:
+        while self._has_pending() and failures < ATTEMPTS_MAX:
             if len(self._waiting) < BATCH_MAX:
                 await self._clock.sleep(FLUSH_AFTER_S)  # a burst of misses shares one transaction
             if not await self._write_batch():
@@ -252,7 +262,7 @@ class CacheIndex:
 
     async def _write_pending(self) -> bool:
         """Write pending rows. On a cluster error, keep them pending and return False."""
-        while self._waiting or self._uses:  # also picks up rows added during a write
+        while self._has_pending():  # also picks up rows added during a write
             if not await self._write_batch():
                 return False
         return True
@@ -265,7 +275,7 @@ class CacheIndex:
                 if await self._write_evictions():
                     return True
                 raise
-            if uses := list(islice(self._uses.values(), BATCH_MAX)):
+            if uses := list(islice(self._writable_uses(), BATCH_MAX)):
                 await self._store.transact(cached_files.record_uses, uses)
             for use in uses:
                 if self._uses.get(use.path) is use:

@@ -7,6 +7,7 @@ from datetime import timedelta
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
@@ -117,6 +118,17 @@ async def test_listings_and_exports_contain_no_file_of_the_other_upstream(both, 
         assert list(both.public.copies.scan(view, "~acme/")) == []
     with pytest.raises(NotFound):
         await both.public.repair(key)
+
+
+async def test_the_use_of_a_file_is_recorded_if_a_flush_precedes_its_row(both):
+    copies, path = both.public.copies, "tarballs/pine-2.0.0.tar"
+    row, now = replace(copies.get(TARBALL), path=path), both.public.now()
+    copies.begin_store(row)
+    copies.record_use(path, now)
+    assert await copies._write_pending()
+    copies.put(row)
+    await both.flush()
+    assert copies.recorded_use(path) == now
 
 
 @pytest.mark.parametrize("limited", ["public", "vendor"])
