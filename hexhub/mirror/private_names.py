@@ -217,6 +217,11 @@ class PrivateNames:
         except HubError:
             return
         offline = mirror.upstream.settings.offline
+
+        def since(name: str) -> datetime | None:
+            # Behind an air gap, an unchecked package may have been in use for months.
+            return None if offline else _updated_at(entries.get(name))
+
         # An older list cannot show that a name was free.
         mine = [each for each in unchecked if each.name in entries or offline or not copy.failed]
         with self._store.view() as view:
@@ -224,16 +229,20 @@ class PrivateNames:
                 mine += [each for each in view.find(Package, "name", name) if each.clash == "none"]
         for package in mine:
             clash = "exists" if package.name in entries else "none"
-            # Behind an air gap, an unchecked package may have been in use for months.
-            since = None if offline else _updated_at(entries.get(package.name))
             await self._store.transact(
-                upstream_names.record_clash, package.repository, package.name, clash, since
+                upstream_names.record_clash,
+                package.repository,
+                package.name,
+                clash,
+                since(package.name),
             )
             if clash == "exists":
                 _log_clash(package.repository, package.name)
         for row in former:
             if row.name in entries:
-                await self._store.transact(upstream_names.record_former_clash, row.name)
+                await self._store.transact(
+                    upstream_names.record_former_clash, row.name, since(row.name)
+                )
                 _log_clash(row.repository, row.name)
 
     async def backfill(self) -> None:

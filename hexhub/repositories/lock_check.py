@@ -145,6 +145,8 @@ class LockCheck:
             if blocked_by == "deny":
                 found.append(lock_findings.of_verdict(verdict))
         found += lock_findings.of_commit(locked)
+        if facts.withheld:
+            found.append(lock_findings.WITHHELD)
         if (absent := self._absence(view, locked, facts)) is not None:
             found.append(absent)
         found.sort(key=lambda each: -lock_findings.rank(each.severity))
@@ -158,7 +160,7 @@ class LockCheck:
         )
 
     def _absence(self, view: View, locked: LockedRelease, facts: RegistryFacts) -> Finding | None:
-        """The finding for a release that is removed or withheld, or never existed."""
+        """The finding for a release that was removed or never existed."""
         if facts.release is not None and not lock_findings.checksum_differs(locked, facts.release):
             return None
         key = (locked.organization, locked.name)
@@ -166,9 +168,7 @@ class LockCheck:
             return Finding("removed", "high", "administrator", "removed by an administrator")
         if facts.removed:
             return Finding("removed", "high", "upstream", "removed from the upstream")
-        if facts.withheld:
-            return lock_findings.WITHHELD
-        if facts.release is not None or facts.not_checked:
+        if facts.release is not None or facts.not_checked or facts.withheld:
             return None
         text = "release not found" if facts.package else "package not found"
         return Finding("unknown", "medium", "missing", text)
@@ -284,14 +284,14 @@ class LockCheck:
         ):
             return None
         with self._store.view() as view:
-            if (
-                package := registry.package_with_licenses(view, repository, name, locked.version)
-            ) is not None:
-                return RegistryFacts(package, package.releases[0], own=True)
-            if (hosted := view.get(Package, repository, name)) is not None:
-                if is_mirrored and hosted.clash != "none":
-                    return None  # it may be a release of the package that this one displaced
-                return RegistryFacts(RegistryPackage(name, repository), own=True)
+            hosted = view.get(Package, repository, name)
+            package = registry.package_with_licenses(view, repository, name, locked.version)
+        release = package.releases[0] if package else None
+        is_ours = release is not None and not lock_findings.checksum_differs(locked, release)
+        if is_mirrored and hosted and hosted.clash == "exists" and not (is_ours or locked.commit):
+            return None  # it may be a release of the package that this one displaced
+        if hosted is not None or package is not None:
+            return RegistryFacts(package or RegistryPackage(name, repository), release, own=True)
         if repository != PUBLIC:
             return RegistryFacts(own=True)
         return RegistryFacts(not_checked=NO_UPSTREAM) if public is None else None

@@ -34,6 +34,8 @@ class Package(Record, kw_only=True):
     repository: str
     name: str
     clash: str = "none"
+    unchecked_at: datetime | None = None
+    """When it was submitted, if the name could not be checked then."""
     yields: bool = False
     """Whether the name was published unchecked, and the upstream turned out to have had it first."""
     meta: PackageMeta = msgspec.field(default_factory=PackageMeta)

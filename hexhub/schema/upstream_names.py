@@ -35,11 +35,12 @@ class FormerName(Record, kw_only=True):
 
     `state` is `withheld`, `fork` (the package shadowed an upstream package by an administrator's
     choice) or `served` (the upstream package was already cached before this table existed).
-    `clash` is as in `Package`.
+    `clash` and `unchecked_at` are as in `Package`.
     """
 
     name: str
     repository: str
     state: str = "withheld"
     clash: str = "none"
+    unchecked_at: datetime | None = None
     created_at: datetime

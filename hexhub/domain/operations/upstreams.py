@@ -61,6 +61,14 @@ def of_organization(view: View, organization: str) -> list[NamedUpstream]:
     return [row for row in view.scan(NamedUpstream) if row.organization == organization]
 
 
+def vendors_of(view: View, organization: str) -> list[str]:
+    """Return the names of the upstreams on which an organization's packages may depend.
+
+    Not hex.pm organizations: clients call those `hexpm:NAME`, and would not find `NAME`.
+    """
+    return [row.name for row in of_organization(view, organization) if not is_organization(row)]
+
+
 def fingerprint(row: NamedUpstream) -> str:
     """Return the fingerprint of an upstream's public key."""
     return signing_key.fingerprint(signing_key.load_public_key(row.public_key.encode()))

@@ -359,7 +359,7 @@ def _publish_approved(tx: Transaction, row: StagedRelease, now: datetime) -> Rel
         created_at=earlier.created_at if earlier and row.repository == PUBLIC else now,
         updated_at=now,
     )
-    releases.put(tx, origin, release, row.meta, row.clash, now)
+    releases.put(tx, origin, release, row.meta, row.clash, now, staged_at=row.staged_at)
     if row.secrets is not None:
         secret_scans.save_results(tx, [row.secrets])
     return release

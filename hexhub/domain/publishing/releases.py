@@ -73,6 +73,8 @@ def put(
     clash: str,
     now: datetime,
     details: audit.Params | None = None,
+    *,
+    staged_at: datetime | None = None,
 ) -> Published:
     """Write a release that passed `admission.check`, and create its package if necessary.
 
@@ -86,6 +88,7 @@ def put(
             repository=repository,
             name=name,
             clash=clash,
+            unchecked_at=(staged_at or now) if clash == "unchecked" else None,
             trusted_only=publishing_rules.get_rules(tx, repository, name).trusted_only,
             created_at=now,
             updated_at=now,

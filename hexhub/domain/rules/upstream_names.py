@@ -71,7 +71,8 @@ def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
             and allowed.created_at <= package.created_at
         )
     )
-    if is_fork and tx.get(FormerName, package.name) is not None:
+    has_predecessor = tx.get(FormerName, package.name) is not None
+    if is_fork and has_predecessor:
         return  # a fork does not lift the protection of an earlier package
     tx.put(
         FormerName(
@@ -79,6 +80,7 @@ def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
             repository=package.repository,
             state=FORK if is_fork else WITHHELD,
             clash=package.clash,
+            unchecked_at=None if has_predecessor or allowed else package.unchecked_at,
             created_at=now,
         )
     )
@@ -173,21 +175,23 @@ def list_conflicts(view: View) -> list[Conflict]:
 def record_clash(
     tx: Transaction, repository: str, name: str, clash: str, since: datetime | None = None
 ) -> None:
-    """Record whether the upstream has a package's name, and a time `since` which it has had it.
-
-    A check would have refused the name of an older upstream package, so an unchecked package yields
-    to that one. It never yields to a later one, which may be an imitation.
-    """
+    """Record whether the upstream has a package's name, and a time `since` which it has had it."""
     package = tx.get(Package, repository, name)
     if package is not None and package.clash != clash:
-        yields = package.clash == "unchecked" and since is not None and since < package.created_at
-        tx.put(msgspec.structs.replace(package, clash=clash, yields=yields))
+        tx.put(msgspec.structs.replace(package, clash=clash, yields=_yields(package, since)))
 
 
-def record_former_clash(tx: Transaction, name: str) -> None:
-    """Record that the upstream has a former name."""
+def record_former_clash(tx: Transaction, name: str, since: datetime | None = None) -> None:
+    """Record that the upstream has a former name, and a time `since` which it has had it."""
     if (row := tx.get(FormerName, name)) is not None:
-        tx.put(msgspec.structs.replace(row, clash="exists"))
+        state = FORK if _yields(row, since) else row.state
+        tx.put(msgspec.structs.replace(row, clash="exists", state=state))
+
+
+def _yields(row: Package | FormerName, since: datetime | None) -> bool:
+    """Whether a check would have refused the name. A later upstream package may be an imitation."""
+    is_unchecked = row.clash == "unchecked"
+    return bool(is_unchecked and since and row.unchecked_at and since < row.unchecked_at)
 
 
 def check_exception(view: View, repository: str, name: str, wins: str) -> None:

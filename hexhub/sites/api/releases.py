@@ -185,7 +185,7 @@ async def _publish(
 
 def _check_candidate(call: Call, read: Tarball, *, new: bool) -> Candidate:
     with call.hub.store.view() as view:
-        vendors = [each.name for each in upstreams.of_organization(view, repository(call))]
+        vendors = upstreams.vendors_of(view, repository(call))
     return candidates.check(read, repository(call), new=new, vendors=vendors)
 
 

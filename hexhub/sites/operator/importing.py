@@ -141,7 +141,7 @@ async def import_release(call: Call) -> StreamResponse:
         _compare(call, read)
         with hub.store.view() as view:
             new = view.get(Package, repository, name) is None
-            vendors = [each.name for each in upstreams.of_organization(view, repository)]
+            vendors = upstreams.vendors_of(view, repository)
         warnings: list[str] = []
         candidate = candidates.check(read, repository, new=new, vendors=vendors, warnings=warnings)
         # These may be imported after this release.

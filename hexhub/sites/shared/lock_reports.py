@@ -164,7 +164,7 @@ def remedy(each: CheckedRelease) -> str:
         return "find out whether the release or the lock file was changed, then lock it again"
     if lock_findings.WITHHELD in each.findings:
         allow = f"hexhub package allow hexpm/{each.release.name} --wins upstream"
-        return f"depend on the local package, or ask an administrator to run `{allow}`"
+        return f"depend on the local package; if the upstream one is trusted, `{allow}` serves it instead"
     if each.clean:
         return f"update to {each.clean}"
     if each.held_by:

@@ -25,8 +25,8 @@ async def default_winner(hub: Hub, repository: str, name: str) -> str:
     claims = _claims(hub, name)
     if repository in claims.exceptions:
         return claims.exceptions[repository]
-    # A name that the upstream lacks must stay protected from a later imitation.
-    return "upstream" if claims.source is PackageSource.UPSTREAM and clash != "none" else "own"
+    # Unless the upstream is known to have the name, it must stay protected from an imitation.
+    return "upstream" if claims.source is PackageSource.UPSTREAM and clash == "exists" else "own"
 
 
 def overriding(hub: Hub, repository: str, name: str) -> list[str]:

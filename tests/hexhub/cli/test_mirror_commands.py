@@ -244,9 +244,7 @@ def _folder(folder: Path, *names: str) -> str:
     return str(folder)
 
 
-async def test_an_import_hides_no_package_of_the_upstream_unless_allowed(
-    place: Place, tmp_path: Path
-) -> None:
+async def test_an_import_hides_no_package_of_the_upstream(place: Place, tmp_path: Path) -> None:
     """A folder that one hosts oneself holds copies of what its packages need."""
     command = ("import", "static", _folder(tmp_path / "old", "pine", "loom"))
     command += ("--repository", "acme", "--user", "mara")
@@ -259,7 +257,7 @@ async def test_an_import_hides_no_package_of_the_upstream_unless_allowed(
     assert (await place.node("package", "allow", "acme/pine")).code == 0
     assert (await place.node(*command, "--dry-run")).code == 0
     assert (await place.node(*command)).code == 0
-    assert (await place.node.hub.nobody.get("/packages/pine")).status == 404
+    assert (await place.node.hub.nobody.get("/packages/pine")).status == 200
 
 
 async def test_an_import_tells_of_names_that_nobody_could_look_up(

@@ -4,6 +4,7 @@ import hashlib
 from datetime import timedelta
 
 import pytest
+from msgspec.structs import replace
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings, secret_rotation, upstreams
@@ -74,6 +75,11 @@ async def test_only_its_organizations_packages_may_depend_on_an_upstream(tmp_pat
         jobs = package("jobs", requirements={"oban_pro": Requirement("~> 1.0", repository="oban")})
         for repository, status in (("hexpm", 422), ("zenith", 422), ("acme", 201)):
             assert (await world.mara.publish(jobs, repository=repository)).status == status
+        with world.hub.hub.store.view() as view:
+            row = view.get(NamedUpstream, "oban")
+        as_organization = replace(row, url=f"{row.url}/repos/oban")
+        await world.hub.hub.store.transact(lambda tx: tx.put(as_organization))
+        assert (await world.mara.publish(jobs, repository="acme", replace=True)).status == 422
         key = signing_key.load_public_key(world.hub.hub.keys.public_key_pem)
         body = (await world.mara.get("/repos/acme/packages/jobs")).body
         (release,) = wire.decode_package(wire.unseal(body, key, size_max=1000)).releases

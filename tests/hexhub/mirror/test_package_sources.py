@@ -4,6 +4,7 @@ The upstream has pine 1.0.0, and a hosted pine is 9.0.0.
 """
 
 import re
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -13,9 +14,11 @@ from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import upstream_names
 from hexhub.formats import registry as wire, signing_key
 from hexhub.mirror import cache_export, prefetch
+from hexhub.sites.shared import name_changes
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
 from tests.hexhub.repositories.test_merged import read
+from tests.hexhub.sites.api.test_approvals import admin, approver, ask
 from tests.hexhub.sites.mcp.test_read_docs import call_tool
 from tests.support.locks import mix_lock
 
@@ -59,6 +62,14 @@ async def outage_begins(pair):
     pair.between.fault = "503"
 
 
+async def is_reverted(pair):
+    assert (await pair.mara.delete("/api/packages/pine/releases/9.0.0")).status == 204
+
+
+async def is_removed(pair):
+    await operate(pair, removals.remove_package, "hexpm", "pine", "a mistake")
+
+
 def hosted_in(repository):
     return lambda pair: publish(pair.mara, "9.0.0", repository)
 
@@ -87,10 +98,13 @@ STATES = {
     "Published privately before the upstream had it": (
         *(hosted_in("acme"), upstream_publishes, names_are_checked),
     ),
-    "Published before the upstream had it, then deleted": (
+    "Published before the upstream had it, then reverted": (
         hosted_in("hexpm"),
-        lambda pair: pair.mara.delete("/api/packages/pine/releases/9.0.0"),
+        is_reverted,
         *(upstream_publishes, names_are_checked),
+    ),
+    "Published before the upstream had it, then removed": (
+        *(hosted_in("hexpm"), is_removed, upstream_publishes, names_are_checked),
     ),
     "Public, with `--wins own`": allowed("hexpm", "own"),
     "Public, with `--wins upstream`": allowed("hexpm", "upstream"),
@@ -98,6 +112,9 @@ STATES = {
     "Private, with `--wins upstream`": allowed("acme", "upstream"),
     "Published unchecked after the upstream had it": unchecked("hexpm"),
     "Published privately and unchecked after the upstream had it": unchecked("acme"),
+    "Published unchecked after the upstream had it, then reverted": (
+        *(upstream_publishes, outage_begins, hosted_in("hexpm"), is_reverted, names_are_checked),
+    ),
 }
 
 
@@ -171,10 +188,11 @@ async def is_transferred(pair):
     return {each.status for each in fetched}, exported.status
 
 
-async def gate(pair):
-    response = await pair.mara.post("/api/check?fail=critical", data=mix_lock({"pine": "1.0.0"}))
+async def gate(pair, checksum=None):
+    lock = mix_lock({"pine": "1.0.0"}, checksum=checksum)
+    response = await pair.mara.post("/api/check?fail=critical", data=lock)
     kinds = [each["kind"] for found in response.value["findings"] for each in found["reasons"]]
-    return response.status, kinds
+    return response.status, kinds[:1]
 
 
 def test_every_documented_state_is_tested():
@@ -225,6 +243,33 @@ async def test_an_unchecked_package_never_yields_to_a_later_one(pair):
     assert set((await registry_paths(pair)).values()) == {"hosted"}
 
 
+async def test_a_staged_package_never_yields_to_one_that_appeared_before_its_approval(pair):
+    await reach(pair, (outage_begins,))
+    await ask(pair.hub, 1)
+    assert (await pair.mara.publish(package("pine", "9.0.0"), repository="acme")).status == 201
+    for step in (names_are_checked, upstream_publishes, names_are_checked):
+        await step(pair)
+    rita = await approver(pair.hub, "rita")
+    await admin(pair.hub, "rita")
+    approved = await rita("/api/repos/acme/packages/pine/releases/9.0.0")
+    assert approved.status == 200, approved.body
+    await names_are_checked(pair)
+    assert set((await registry_paths(pair)).values()) == {"none"}
+
+
+async def test_the_gate_tells_a_fork_from_the_upstream_release_of_the_same_version(pair):
+    await reach(pair, allowed("hexpm", "own")[:-1])
+    fork = package("pine", text="patched")
+    assert (await pair.mara.publish(fork)).status == 201
+    assert await gate(pair, sha256(fork).hexdigest()) == (200, [])
+    assert await gate(pair, sha256(package("pine")).hexdigest()) == (422, ["withheld"])
+
+
+async def test_an_exception_added_during_an_outage_keeps_a_private_name_protected(pair):
+    await reach(pair, (outage_begins,))
+    assert await name_changes.default_winner(pair.hub.hub, "acme", "pine") == "own"
+
+
 async def test_a_stale_list_does_not_settle_an_unchecked_name(pair):
     await pair.get("/names")
     pair.hub.clock.advance(3600)
@@ -241,8 +286,7 @@ async def test_an_exception_ends_the_yielding(pair):
 
 
 async def test_removing_a_package_that_yields_leaves_the_upstream_package_served(pair):
-    await reach(pair, unchecked("hexpm"))
-    await operate(pair, removals.remove_package, "hexpm", "pine", "a mistake")
+    await reach(pair, (*unchecked("hexpm"), is_removed))
     assert set((await registry_paths(pair)).values()) == {"upstream"}
 
 

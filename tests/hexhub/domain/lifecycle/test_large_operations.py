@@ -76,6 +76,14 @@ class Scene:
     async def publish(self, repository, version, text=""):
         return await self.mara.publish(package("core", version, text), repository=repository)
 
+    async def publish_publicly(self, version):
+        """The name is private too, so this needs an exception."""
+        row = s.AllowedName(name="core", repository="hexpm", created_at=self.hub.hub.now())
+        await self.put(row)
+        response = await self.publish(None, version)
+        await self.hub.hub.store.transact(lambda tx: tx.delete(row))
+        return response
+
     async def served(self, repository):
         """The versions in the registry. Every other route must agree on whether there are any."""
         base = f"/repos/{repository}"
@@ -294,16 +302,16 @@ async def test_deleted_organization_loses_all_access_with_the_first_batch(scene)
 
 
 async def test_reverted_public_name_is_closed_until_its_rows_are_deleted(scene):
-    await scene.publish(None, "2.0.0")
+    await scene.publish_publicly("2.0.0")
     (release,), now = scene.rows(s.Release, "hexpm"), scene.hub.hub.now()
     key = {"repository": "hexpm", "package": "core"}
     await scene.put(
         *(s.ExpiredRelease(**key, version=v, release=release, expired_at=now) for v in VERSIONS)
     )
     await scene.store.transact(releases.revert, OPERATOR, "hexpm", "core", "2.0.0", now)
-    assert (await scene.publish(None, "3.0.0")).status == 409
+    assert (await scene.publish_publicly("3.0.0")).status == 409
     await scene.finish(scene.rows(s.Job)[0].id)
-    assert (await scene.publish(None, "1.0.9")).errors == {"version": "is reserved"}
+    assert (await scene.publish_publicly("1.0.9")).errors == {"version": "is reserved"}
 
 
 async def test_older_member_never_sees_releases_without_a_package(scene, monkeypatch):
@@ -334,14 +342,14 @@ async def test_move_retains_a_release_that_an_older_member_accepts(scene, ignore
 
 
 async def test_revert_retains_a_release_that_an_older_member_accepts(scene, ignore_locks):
-    await scene.publish(None, "2.0.0")
+    await scene.publish_publicly("2.0.0")
     (release,), now = scene.rows(s.Release, "hexpm"), scene.hub.hub.now()
     key = {"repository": "hexpm", "package": "core"}
     await scene.put(
         *(s.ExpiredRelease(**key, version=v, release=release, expired_at=now) for v in VERSIONS)
     )
     await scene.store.transact(releases.revert, OPERATOR, "hexpm", "core", "2.0.0", now)
-    assert (await scene.publish(None, "3.0.0")).status == 201
+    assert (await scene.publish_publicly("3.0.0")).status == 201
     for operation in scene.rows(s.PendingOperation):
         await scene.finish(operation.id)
     assert [row.version for row in scene.rows(s.Release, "hexpm")] == ["3.0.0"]

@@ -154,9 +154,10 @@ async def test_one_version_is_evicted_at_once(place: Place) -> None:
 async def test_a_package_that_an_own_one_shadows_is_marked(place: Place) -> None:
     published = await place.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
     assert published.status == 422  # the guard: the upstream has it
-    await place.press(
+    warning = await place.press(
         "/admin/names", "/admin/names/allow", repository="hexpm", name="oak", wins="own"
     )
+    await place.root.submit(warning, "/admin/names/allow")
     assert (
         await place.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
     ).status == 201
