@@ -142,7 +142,7 @@ EVIL = VALUES | {"max_wait_s": 0.0, "account": "evil", "text": SLOW}
 async def test_work_that_takes_too_long_is_given_up_and_the_next_is_done(
     rendering: Renderer, timings
 ) -> None:
-    timings.render_s = 0.5
+    timings.render_s = 0.03  # reached within the wall-clock timeout, even on a busy machine
     for _ in range(2):
         with pytest.raises(RenderLimitExceeded, match="too long"):
             await rendering.render(("evil",), "readme", text=SLOW, **VALUES)

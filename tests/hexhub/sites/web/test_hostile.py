@@ -183,7 +183,8 @@ async def test_slow_texts_are_shown_as_they_are(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Markdown, highlighting and comparing that would take minutes."""
-    monkeypatch.setattr(hub.timings, "render_s", 0.5)
+    # The worker must get this much CPU time in about a second, even on a busy machine.
+    monkeypatch.setattr(hub.timings, "render_s", 0.03)
     slow = "x" + " " * 200_000 + "end of it"
     lines = "\n".join(f"{number % 7}" for number in range(9_000))
     files = {"README.md": b"![" * 80_000 + b"end of it", "slow.md": slow.encode()}
