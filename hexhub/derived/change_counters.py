@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import mmap
 import os
-import tempfile
 import threading
 import time
 import weakref
 from collections.abc import Iterable
 from datetime import datetime
+
+from hexhub.derived import shared_memory
 
 EVERYTHING, NETWORKS, LEASE, UPSTREAM_LISTS = range(4)
 """Reserved slots: global changes, IP address rules, the lease deadline, and the time of the last
@@ -85,10 +86,6 @@ def slot_for(*parts: str) -> int:
 
 
 def _memory() -> int:
-    if hasattr(os, "memfd_create"):
-        fd = os.memfd_create("hexhub-change-counters", os.MFD_CLOEXEC)
-    else:
-        with tempfile.TemporaryFile() as file:
-            fd = os.dup(file.fileno())
+    fd = shared_memory.create("hexhub-change-counters")
     os.ftruncate(fd, SIZE)
     return fd

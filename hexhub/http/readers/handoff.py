@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from hexhub.derived import shared_memory
 from hexhub.derived.change_counters import ChangeCounters
 from hexhub.http.readers import messages
 from hexhub.http.readers.messages import (
@@ -197,12 +198,12 @@ class ReaderProcess:
 
 
 class SharedBody:
-    """Provides a memfd that contains a large body, or -1 for a body that is sent inline."""
+    """Provides shared memory with a large body, or -1 for a body that is sent inline."""
 
     def __init__(self, body: Body) -> None:
         self._fd = -1
         if len(body) > messages.BODY_MAX:
-            self._fd = os.memfd_create("hexhub-answer", os.MFD_CLOEXEC)
+            self._fd = shared_memory.create("hexhub-answer")
             with open(self._fd, "wb", closefd=False) as file:
                 file.write(body)
 

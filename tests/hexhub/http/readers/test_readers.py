@@ -201,6 +201,18 @@ async def test_a_slow_client_gets_every_byte_while_readers_end(
     await readers(hub).start()
 
 
+async def test_a_large_response_is_shared_without_memfd(hub, mara, monkeypatch):
+    monkeypatch.delattr(os, "memfd_create", raising=False)
+    data = tarball("wide", "1.0.0", {"data.bin": os.urandom(150_000)})
+    assert (await mara.publish(data)).status == 201
+    async with wire(hub.url) as connection:
+        await warm(connection, "/tarballs/wide-1.0.0.tar")
+        before = await answered(hub)
+        connection.head("GET", "/tarballs/wide-1.0.0.tar")
+        assert (await connection.answer()).body == data
+    assert await answered(hub) == before + 1
+
+
 async def test_a_client_that_leaves_harms_nobody(hub: TestHub, mara: Person) -> None:
     data = tarball("left", "1.0.0", {"data.bin": os.urandom(3_000_000)})
     await mara.publish(data)
