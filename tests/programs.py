@@ -28,7 +28,8 @@ def require(program: str) -> None:
 
 def not_installed(what: str) -> None:
     """Skip or fail, and name the command that installs the programs."""
-    cannot(f"{what} is not installed (see ./scripts/test.sh --release --install)")
+    tier = "" if what in DEFAULT_TIER else "--release "
+    cannot(f"{what} is not installed (see ./scripts/test.sh {tier}--install)")
 
 
 def cannot(reason: str) -> None:

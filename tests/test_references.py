@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import re
+import shutil
 import subprocess
 from collections import Counter
 from collections.abc import Iterator
@@ -16,6 +18,9 @@ SOURCE = ("*.py", "*.sh", "*.yaml", "*.yml", "*.toml", "Dockerfile")
 IN_SOURCE = re.compile(r"(?<![\w/.\"-])((?:docs|cluster|hexhub|k8s)/[\w/.-]*\.md)(?:#([\w-]+))?")
 IN_PAGES = re.compile(r"\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?\)")
 ABSENT = re.compile(r"\b[\w-]+\.md §|\bdesign §")
+
+if shutil.which("git") is None and os.environ.get("CI") != "true":
+    pytest.skip("git is not installed (see ./scripts/test.sh --install)", allow_module_level=True)
 
 
 def tracked(*patterns: str) -> list[Path]:

@@ -10,6 +10,8 @@ from tests import programs
 ROOT = Path(__file__).parents[1]
 DEFAULT = "(smoke or not release) and not long"
 """The marker expression in pyproject.toml."""
+RELEASE = "(release or hypothesis) and not long"
+"""The marker expression of `scripts/test.sh --release`."""
 RELEASE_DIRECTORIES = (
     "tests/end_to_end/browser/",
     "tests/aged_hub/",
@@ -44,7 +46,9 @@ def _is_default_run(config):
 def pytest_configure(config):
     """A path below tests/ selects its tests of both tiers."""
     paths = [Path(each.partition("::")[0]).absolute() for each in config.args]
-    if _is_default_run(config) and any(ROOT / "tests" in path.parents for path in paths):
+    if config.option.markexpr in (DEFAULT, RELEASE) and any(
+        ROOT / "tests" in path.parents for path in paths
+    ):
         config.option.markexpr = "not long"
 
 
