@@ -3,6 +3,7 @@
 import atexit
 import shutil
 import subprocess
+import sys
 import tempfile
 from functools import cache
 from pathlib import Path
@@ -36,4 +37,15 @@ def check_out(commit):
     folder = Path(tempfile.mkdtemp(prefix=f"hexhub-{commit[:8]}-"))
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    if sys.version_info < (3, 11, 5):
+        _work_around_python_bug(folder / "hexhub/formats/lockfile.py")
     return folder
+
+
+def _work_around_python_bug(file):
+    """On this Python, a bug in `re` makes releases before 0.5.0 reject every mix.lock.
+
+    An atomic group gives them the behavior that they have on later Pythons.
+    """
+    if file.exists():
+        file.write_text(file.read_text().replace(r"(?:\s++|[#%]", r"(?>\s++|[#%]"))
