@@ -370,12 +370,10 @@ class Hub:
         return f"{self.url}/api"
 
     def source_of(self, repository: str, name: str) -> PackageSource:
-        """Return where clients get a package from, whether or not that source has it."""
-        if repository != PUBLIC:
-            return (
-                PackageSource.UPSTREAM if self.upstreams.get(repository) else PackageSource.HOSTED
-            )
-        return self.mirror.names.source(name) if self.mirror else PackageSource.HOSTED
+        """Return the source of a name in `hexpm` or an organization's repository. Thread-safe."""
+        if repository != PUBLIC or self.mirror is None:
+            return PackageSource.HOSTED
+        return self.mirror.names.source(name)
 
     def backup_source(self) -> Source:
         """Return the inputs for a backup of this hub."""

@@ -77,9 +77,8 @@ class PrivateNames:
     def source(self, name: str) -> PackageSource:
         """Return the source of a name in this upstream's repository."""
         if not self._mirror.is_public:
-            return (
-                PackageSource.UPSTREAM
-            )  # clients name this repository, so no package can be confused
+            # Clients name this repository explicitly, so no package can be confused.
+            return PackageSource.UPSTREAM
         with self._store.view() as view:
             return package_sources.resolve(view, name)
 

@@ -114,11 +114,11 @@ class ReleaseStatuses:
         An entry whose outer checksum differs from the hexadecimal `checksum` is fetched again.
         """
         mirror = self._mirror
-        if mirror.names.source(name) is not PackageSource.UPSTREAM:
-            return await self._lookup_withheld(name, version)
         try:
             mirror.require_public_name(name)
         except NotFound:
+            if mirror.names.source(name) is not PackageSource.UPSTREAM:
+                return await self._lookup_withheld(name, version)
             return ReleaseStatus(State.ABSENT, mirror.now())
         package, absent_at, stale = None, None, False
         try:

@@ -276,19 +276,15 @@ class LockCheck:
     def _local(self, locked: LockedRelease, public: Mirror | None) -> RegistryFacts | None:
         """The facts from this hub's tables, or None if the upstream must be queried."""
         repository, name = locked.organization, locked.name
-        is_mirrored = repository == PUBLIC and public is not None
-        if (
-            public is not None
-            and is_mirrored
-            and public.names.source(name) is not PackageSource.HOSTED
-        ):
+        mirror = public if repository == PUBLIC else None
+        if mirror is not None and mirror.names.source(name) is not PackageSource.HOSTED:
             return None
         with self._store.view() as view:
             hosted = view.get(Package, repository, name)
             package = registry.package_with_licenses(view, repository, name, locked.version)
         release = package.releases[0] if package else None
         is_ours = release is not None and not lock_findings.checksum_differs(locked, release)
-        if is_mirrored and hosted and hosted.clash == "exists" and not (is_ours or locked.commit):
+        if mirror and hosted and hosted.clash == "exists" and not (is_ours or locked.commit):
             return None  # it may be a release of the package that this one displaced
         if hosted is not None or package is not None:
             return RegistryFacts(package or RegistryPackage(name, repository), release, own=True)
