@@ -54,6 +54,10 @@ class NotFound(HubError):
         super().__init__(message)
 
 
+class NotLicensed(NotFound):
+    """A vendor refuses the tarball of a release that it lists (404)."""
+
+
 class Unacceptable(HubError):
     """No response format matches the `Accept` header (406)."""
 

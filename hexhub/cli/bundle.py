@@ -43,6 +43,7 @@ MANIFEST = "hexhub-mirror.json"
 FILES = "files/"
 FILE_SIZE_MAX = 512 * 1024 * 1024  # an OTP build is about 100 MB
 MANIFEST_SIZE_MAX = 64 * 1024 * 1024
+FACTS_AT_ONCE = 50
 IN_MEMORY_MAX = 1024 * 1024
 ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "docs")
 """Files that others are checked against come first."""
@@ -128,7 +129,9 @@ def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[st
         and result["why"]
     ]
     _backdate_lists(rows, refreshed)
-    return {"files": rows, "stale": stale, "removed": _removals(options, query)}
+    removed, facts = (_records(options, query, each) for each in ("removed", "facts"))
+    facts = [row for row in facts if row["flags"] or row["listing"]]
+    return {"files": rows, "stale": stale, "removed": removed, "facts": facts}
 
 
 def _cached_files(options: Options, query: Mapping[str, str]) -> list[dict[str, Any]]:
@@ -184,13 +187,13 @@ def _backdate_lists(rows: list[dict[str, Any]], refreshed: Mapping[str, Mapping[
             row["checked_at"] = min([row["checked_at"], *times], key=datetime.fromisoformat)
 
 
-def _removals(options: Options, query: Mapping[str, str]) -> Any:
+def _records(options: Options, query: Mapping[str, str], kind: str) -> Any:
     try:
-        return options.request("GET", "/mirror/removed", query=query)
+        return options.request("GET", f"/mirror/{kind}", query=query)
     except Failed as error:
         if not is_unknown_route(error):
             raise
-        return []  # such a hub only marks the retained tarballs, which an import also reads
+        return []  # an earlier release; an import also reads the marks of its retained tarballs
 
 
 def _describe_stale(stale: list[dict[str, Any]]) -> str:
@@ -278,6 +281,7 @@ def _import_section(
         results.append(_import_file(options, query, row, data, subject in superseded))
         if results[-1]["status"] in ("superseded", "removed"):
             superseded |= _subjects_listed_in(row["path"])
+    results += _import_facts(options, query, section.facts)
     return results + [_import_removal(options, query, *each) for each in section.removals]
 
 
@@ -305,10 +309,11 @@ def _subjects_listed_in(path: str) -> set[str]:
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """An upstream's files in import order, its removals (name, version, time) and stale count."""
+    """An upstream's files in import order, removals (name, version, time), facts and stale count."""
 
     files: list[dict[str, Any]]
     removals: list[tuple[str, str, str]]
+    facts: list[Any]
     stale: int
 
 
@@ -341,7 +346,8 @@ def _read_section(section: Any) -> Section:
     }
     removals |= {(row["name"], row["version"]): row["at"] for row in section.get("removed", ())}
     removed = [(name, version, at) for (name, version), at in removals.items()]
-    return Section(sorted(rows, key=_export_order), removed, len(section.get("stale", ())))
+    facts = list(section.get("facts", ()))
+    return Section(sorted(rows, key=_export_order), removed, facts, len(section.get("stale", ())))
 
 
 def _open_member(
@@ -365,6 +371,8 @@ def _import_file(
     if data is None:
         return file_result(path, "failed", "missing from the export")
     query = {**upstream, "path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
+    if path == "versions":
+        query["since"] = str(row["fetched_at"])
     if isinstance(row.get("etag"), str):
         query["etag"] = row["etag"]
     if superseded:
@@ -394,6 +402,23 @@ def _is_damaged(row: Mapping[str, Any], data: Upload) -> bool:
     for chunk in data:
         digest.update(chunk)
     return row.get("sha256") not in (None, digest.hexdigest())
+
+
+def _import_facts(
+    options: Options, query: Mapping[str, str], facts: list[Any]
+) -> list[dict[str, Any]]:
+    """Return a result only for a failure. An earlier release uses the signed files alone."""
+    for start in range(0, len(facts), FACTS_AT_ONCE):
+        body = {"facts": facts[start : start + FACTS_AT_ONCE]}
+        try:
+            options.request("POST", "/mirror/facts", query=query, body=body)
+        except Failed as error:
+            if is_unknown_route(error):
+                return [file_result("facts", "skipped", f"to apply them, {UPGRADE_ADVICE}")]
+            if error.aborts_batch:
+                raise
+            return [file_result("facts", "failed", str(error))]
+    return []
 
 
 def _import_removal(

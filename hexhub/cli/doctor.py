@@ -21,11 +21,15 @@ from hexhub.cli.package import SERVE_AGAIN
 from hexhub.cli.source_requests import check_git
 from hexhub.cli.tables import check_tables
 from hexhub.cli.upstream import check_upstreams
+from hexhub.schema import PUBLIC
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
 NOT_FOUND = 3
 PROBE_TIMEOUT_S = 4.0
 MACHINE_CHECKS = "settings, disk, file limit, key files, certificate, DNS, bucket, SMTP, upstream"
+
+
+REJECTED_SHOWN = 5
 
 
 def run_checks(options: Options) -> Iterator[Finding]:
@@ -71,6 +75,7 @@ def _check_hub(options: Options) -> Iterator[Finding]:
         ("tasks", checks_cluster.check_background_tasks),
         ("upstreams", check_upstreams),
         ("names", check_withheld_names),
+        ("mirror", check_rejected_files),
         ("sources", check_git),
     ):
         try:
@@ -138,6 +143,32 @@ def check_withheld_names(options: Options) -> Iterator[Finding]:
         said = f"cached upstream packages are withheld, so builds that use them fail: {', '.join(names)}"
         fix = f"{SERVE_AGAIN}, or if that is intended, hexhub mirror evict NAME"
         yield Finding("names", "note", said, fix)
+
+
+def check_rejected_files(options: Options) -> Iterator[Finding]:
+    """Report upstream registry files that the node keeps rejecting, so that its cache is stale."""
+    try:
+        rows = options.request("GET", "/mirror/rejected")
+    except Failed as error:
+        if error.exit_code != NOT_FOUND:
+            raise
+        yield Finding("mirror", "note", "not checked: the node runs a release before 0.5.0")
+        return
+    for row in rows[:REJECTED_SHOWN]:
+        said = (
+            f"{row['path']} of {row['upstream']} has been rejected since {row['since'][:16]}: "
+            f"{row['reason']}"
+        )
+        fix = "check the upstream's public key, and any proxy that changes its files"
+        if row["accepted_at"]:
+            upstream = "" if row["upstream"] == PUBLIC else f" --upstream {row['upstream']}"
+            fix = (
+                f"purge any caching proxy. The hub accepts the file at {row['accepted_at'][:16]} "
+                f"UTC, or immediately after hexhub mirror evict --path {row['path']}{upstream}"
+            )
+        yield Finding("mirror", "bad", said, fix)
+    if more := len(rows[REJECTED_SHOWN:]):
+        yield Finding("mirror", "bad", f"{more} more files are rejected", "see the node's log")
 
 
 def check_hub_config(options: Options) -> Iterator[Finding]:

@@ -11,13 +11,11 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from cluster import Change
-from hexhub.domain.catalog import advisories
 from hexhub.domain.rules import release_rules
-from hexhub.domain.rules.release_rules import RuleSet
+from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import RefusedByRule
-from hexhub.formats import registry as wire
 from hexhub.formats.rule_names import display_name
-from hexhub.schema import PUBLIC, Advisory, Rule
+from hexhub.schema import Advisory, Rule
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -42,25 +40,8 @@ class ActiveRules:
                 known = self._sets[repository] = release_rules.for_repository(view, repository)
         return known
 
-    def with_advisories(
-        self, repository: str, rules: RuleSet, package: wire.RegistryPackage
-    ) -> wire.RegistryPackage:
-        """Add the stored advisories to an upstream package if `rules` need them. Thread-safe."""
-        if repository != PUBLIC or not rules.asks_for_advisories:
-            return package
-        with self._store.view() as view:
-            return advisories.with_local_advisories(view, package)
-
-    def require_unblocked(
-        self, repository: str, name: str, version: str, package: wire.RegistryPackage | None
-    ) -> None:
-        """Raise RefusedByRule for a release that a rule of its repository blocks.
-
-        `package` is the registry entry, or None if it is not available.
-        """
-        rules = self.for_repository(repository)
-        facts = package and self.with_advisories(repository, rules, package)
-        verdict = rules.evaluate(name, version, facts, self.now())
+    def enforce(self, name: str, version: str, verdict: Verdict) -> None:
+        """Count a download that a verdict blocks, and raise RefusedByRule."""
         if verdict.refused:
             assert verdict.rule is not None
             self.refused[verdict.rule.kind] += 1

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from enum import IntEnum
+from enum import Flag, IntEnum, auto
 
 
 class RetirementReason(IntEnum):
@@ -28,6 +28,15 @@ class Severity(IntEnum):
     MEDIUM = 2
     HIGH = 3
     CRITICAL = 4
+
+
+class Contradiction(Flag):
+    """What a repository's `versions` shows, although a release's registry entry does not."""
+
+    NONE = 0
+    UNLISTED = auto()
+    ADVISORY = auto()
+    RETIREMENT = auto()
 
 
 class Visibility(IntEnum):
@@ -88,7 +97,8 @@ class Advisory:
 class RegistryRelease:
     """A release. Checksums are 32 raw bytes. `advisory_indexes` index the package's advisories.
 
-    `backport_licenses` is as in the `Release` row. It is for license rules, and is not encoded.
+    `licenses` and `contradiction` are for rules, and are not encoded. `licenses` is None if the
+    release's own licenses are unknown.
     """
 
     version: str
@@ -98,14 +108,16 @@ class RegistryRelease:
     retired: Retired | None = None
     advisory_indexes: tuple[int, ...] = ()
     published_at: datetime | None = None
-    backport_licenses: tuple[str, ...] | None = None
+    licenses: tuple[str, ...] | None = None
+    contradiction: Contradiction = Contradiction.NONE
 
 
 @dataclass(frozen=True, slots=True)
 class RegistryPackage:
     """The resource `packages/NAME`; `repository` is the bare name (`hexpm`, `acme`).
 
-    `licenses` is looked up separately for license rules. It is None if not requested or unknown.
+    `licenses` are the newest release's, and apply to releases whose own are unknown. They are
+    looked up separately for license rules, and are None if not requested or unknown.
     """
 
     name: str

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from hexhub.domain.rules.release_facts import RETAINED_FOR
 from hexhub.errors import HubError, NotFound
-from hexhub.mirror import builds, installs, retained_flags
-from hexhub.mirror.prefetch import FileResult, wait_for_download
+from hexhub.mirror import builds, installs
+from hexhub.mirror.file_result import FileResult
+from hexhub.mirror.prefetch import wait_for_download
 
 if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
 
+CONTRADICTED = "the upstream's list contradicts it, so a cache is outdated; export again later"
 DROPPED = (
     "it no longer lists an advisory or security retirement, and may be outdated; "
     "export again after {until:%Y-%m-%d %H:%M} UTC"
@@ -44,10 +47,11 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
     if copy.state == "stale":
         offline = mirror.upstream.settings.offline
         return FileResult(path, "stale", "offline mode" if offline else "revalidation failed")
-    retained = copy.row.retained
-    if retained is not None and mirror.now() < retained.until:
-        package = await mirror.releases.cached_entry(file)
-        if package is None or retained_flags.affects(package, retained):
-            # An export has only the signed entry, which may be a replay.
-            return FileResult(path, "current", DROPPED.format(until=retained.until))
+    if folder == "packages":
+        known = await mirror.releases.cached_package(file)  # records the facts for the export
+        if known.is_contradicted:
+            return FileResult(path, "current", CONTRADICTED)
+        flags = (flag for version in known.releases for flag in known.retained.get(version, ()))
+        if dropped_at := max((each.dropped_at or mirror.now() for each in flags), default=None):
+            return FileResult(path, "current", DROPPED.format(until=dropped_at + RETAINED_FOR))
     return FileResult(path, "current")

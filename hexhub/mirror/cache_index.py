@@ -35,7 +35,7 @@ ATTEMPTS_MAX = 720
 WAITING_MAX = 20_000
 BATCH_MAX = 500
 FLAG_BYTES_MAX = 64 * 1024
-"""Listed and retained flags per batch. They are the only part of a row that grows with a package."""
+"""Flags per batch. They are the only part of a row that grows with a package."""
 ROWS_AT_ONCE = 200
 USE_EVERY = timedelta(hours=1)
 
@@ -44,7 +44,7 @@ class CacheIndex:
     def __init__(self, store: Store, clock: Clock, upstream: str = PUBLIC) -> None:
         self._clock = clock
         self._store = store
-        self._upstream = upstream
+        self.upstream = upstream
         self._waiting: dict[str, RowChange] = {}
         """Changes to write to the tables."""
         self._arriving: dict[str, tuple[CachedFile, asyncio.Event]] = {}
@@ -68,12 +68,12 @@ class CacheIndex:
 
     def key(self, path: str) -> str:
         """Return the key that identifies a file among those of all upstreams."""
-        return cached_files.row_key(self._upstream, path)
+        return cached_files.row_key(self.upstream, path)
 
     def path_of(self, key: str) -> str | None:
         """Return the path in a key; None if it belongs to another upstream."""
         upstream, path = cached_files.split_key(key)
-        return path if upstream == self._upstream else None
+        return path if upstream == self.upstream else None
 
     def invalidate(self, path: str) -> None:
         """Invalidate the responses and other values derived from a file."""
@@ -136,7 +136,7 @@ class CacheIndex:
             path: each.row for path, each in self._waiting.items() if path.startswith(prefix)
         } | {path: row for path, (row, _) in self._arriving.items() if path.startswith(prefix)}
         stored = takewhile(
-            lambda row: row.path.startswith(prefix), cached_files.scan(view, self._upstream, after)
+            lambda row: row.path.startswith(prefix), cached_files.scan(view, self.upstream, after)
         )
         return heapq.merge(
             (row for row in stored if row.path not in waiting),
@@ -304,7 +304,7 @@ class CacheIndex:
 
     async def _write_rows(self, batch: dict[str, RowChange]) -> None:
         if batch:
-            await self._store.transact(cached_files.write, self._upstream, batch)
+            await self._store.transact(cached_files.write, self.upstream, batch)
         for path, change in batch.items():
             self._written(path, change.row)
 

@@ -20,7 +20,7 @@ import structlog
 from cluster import ClusterError, Member
 from hexhub.clock import Clock
 from hexhub.errors import HubError, NotFound
-from hexhub.schema import PUBLIC, CachedFile
+from hexhub.schema import PUBLIC, CachedFile, UpstreamRemoval
 from hexhub.storage.stream_pool import StreamPool
 from hexhub.telemetry import tracing
 
@@ -53,6 +53,8 @@ class ValidatedFile(msgspec.Struct, frozen=True):
     checked_at: datetime
     body: bytes | None = None
     """The content of a small file, which saves the caller a request for the object."""
+    removals: tuple[UpstreamRemoval, ...] = ()
+    """The removals that a registry entry revealed, if they are not replicated yet."""
 
 
 class FetchReply(msgspec.Struct, frozen=True):

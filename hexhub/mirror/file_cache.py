@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -24,10 +24,9 @@ from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, 
 from hexhub.formats.checksum import sha256
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fetch_coordinator import SERVING_PEER, FetchCoordinator, ValidatedFile
-from hexhub.mirror.rejected_lists import RejectedLists
-from hexhub.mirror.retained_flags import RowFlags
+from hexhub.mirror.rejections import Rejections
 from hexhub.mirror.upstream import SMALL, Fetched, Site, Upstream
-from hexhub.schema import CachedFile
+from hexhub.schema import CachedFile, RetainedFlags, UpstreamRemoval
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
@@ -35,10 +34,10 @@ from hexhub.storage.spool import one_chunk
 
 T = TypeVar("T")
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
-Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[RowFlags | None]]
+Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[RetainedFlags | None]]
 """Verifies a fetched file, given the cached one. Raises BadUpstreamResponse.
 
-For a package, it returns the flags of the new row.
+For a package, it returns the retained flags of the new row.
 """
 Removed: TypeAlias = Callable[[CachedFile, NotFound], Awaitable[bool]]
 """Confirms that the upstream removed a missing file and, if so, evicts related files."""
@@ -127,13 +126,15 @@ class FileCache:
         self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
-        self._rejected = RejectedLists(copies, clock.now)
+        self.rejections = Rejections(copies, clock.now)
         self._storing = asyncio.Semaphore(STORE_CONCURRENCY)
         self._storing_for_peers = asyncio.Semaphore(PEER_STORE_CONCURRENCY)
         self.landing = 0
         """Small files that are being written to storage."""
         self.coordinator: FetchCoordinator | None = None
         """Deduplicates fetches across cluster members."""
+        self.on_removals: Callable[[Iterable[UpstreamRemoval]], None] = lambda removals: None
+        """Receives the removals that another member sent with a file."""
         self.answers: Counter[str] = Counter()
         """Responses by state."""
 
@@ -359,7 +360,7 @@ class FileCache:
                 return
             self._absent.pop(path, None)
             self._failed.pop(path, None)
-            self._rejected.discard(path)
+            self.rejections.discard(path)
             self._checked[path] = (row.checksum, min(checked_at or self.now(), self.now()))
             self._fetches.pop(path, None)
             outcome.set_result(row)
@@ -405,6 +406,7 @@ class FileCache:
                     responded()
         if vouched is None:
             return None
+        self.on_removals(vouched.removals)
         own = self._copies.get(path)
         if own is not None and own.checksum == vouched.row.checksum:
             return ValidatedFile(own, max(vouched.checked_at, self.checked_at(own)))
@@ -461,17 +463,17 @@ class FileCache:
                 self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
                 return old
             try:
-                flags = await kind.verify(path, fetched, old)
+                retained = await kind.verify(path, fetched, old)
             except BadUpstreamResponse as error:
-                if kind.is_list:
-                    self._rejected.add(path, fetched, error)
+                if kind.is_list or path.startswith("packages/"):
+                    self.rejections.add(path, fetched, error)
                 raise
-            row = await self._store_and_index(path, fetched, old, early, flags=flags)
+            row = await self._store_and_index(path, fetched, old, early, retained=retained)
             if lost and old is not None:
                 self._storage.damage.discard(old.checksum)
             return row
 
-        rejected = None if lost else self._rejected.get(path)
+        rejected = None if lost else self.rejections.unchanged(path)
         etag = self._etag(old) if old and not lost else None
         try:
             new = await self._upstream.fetch(
@@ -484,7 +486,7 @@ class FileCache:
                 urgent=old is None or lost or kind.is_list,
             )
             if new is None and rejected is not None:
-                raise BadUpstreamResponse(rejected.reason)
+                raise self.rejections.repeat(rejected)
         except NotFound:
             self._absent[path] = self.now() + kind.absent
             raise
@@ -522,7 +524,7 @@ class FileCache:
         old: CachedFile | None,
         settle: Callable[[CachedFile], None] | None = None,
         at: datetime | None = None,
-        flags: RowFlags | None = None,
+        retained: RetainedFlags | None = None,
     ) -> CachedFile:
         """Store a verified file. Call `settle` first if the file can be served from memory."""
         row = CachedFile(
@@ -532,8 +534,7 @@ class FileCache:
             upstream=self._upstream.settings.urls["repo"],
             etag=fetched.etag,
             fetched_at=at or self.now(),
-            retained=flags.retained if flags else None,
-            flags=flags.listed if flags else None,
+            retained=retained,
         )
         # Backpressure: if storage is slower than the upstream, wait instead of filling memory.
         early = settle is not None and self.landing < PENDING_STORES_MAX
@@ -586,17 +587,18 @@ class FileCache:
                 await self._store(fetched, 0.0)
                 return old, True
             return old, False
-        flags = await kind.verify(path, fetched, old)
+        retained = await kind.verify(path, fetched, old)
         self._absent.pop(path, None)
         self._checked.pop(path, None)
         at = min(vouched_at, self.now())
-        return await self._store_and_index(path, fetched, old, at=at, flags=flags), True
+        return await self._store_and_index(path, fetched, old, at=at, retained=retained), True
 
     def evict(self, path: str) -> None:
         """Evict a file, along with any cached 404 or failure for its path."""
         self._checked.pop(path, None)
         self._absent.pop(path, None)
         self._failed.pop(path, None)
+        self.rejections.discard(path)
         self._copies.drop(path)
 
     def is_fetching(self, path: str) -> bool:
@@ -612,6 +614,10 @@ class FileCache:
         checksum, checked_at = self._checked.get(row.path, (None, None))
         times = (row.fetched_at, row.confirmed_at, checked_at if checksum == row.checksum else None)
         return max(time for time in times if time is not None)
+
+    def validated_at(self, row: CachedFile) -> datetime:
+        """Return when the upstream last confirmed a file, to this hub or to the exporting one."""
+        return max(self.checked_at(row), row.validated_at or row.fetched_at)
 
     def _note_failure(self, path: str, error: HubError) -> None:
         self._failed[path] = (self.now() + FAILED_FOR, error)

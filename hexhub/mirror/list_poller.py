@@ -33,6 +33,9 @@ SHARED_FOR = timedelta(seconds=25)
 CURRENT_FOR = timedelta(seconds=90)
 """How long polled lists confirm packages. It allows for one failed poll within the two minutes in
 which an upstream change must take effect."""
+CONFIRMS_FOR = timedelta(minutes=58)
+"""How long after its own validation the lists confirm a package. hex.pm does not rebuild them for a
+retirement. With `CURRENT_FOR`, this keeps the delay of any change below an hour."""
 IDLE_AFTER = timedelta(days=7)
 NO_LISTS_FOR = timedelta(minutes=10)
 """The pause after an upstream returned 404 for a list that it never served."""
@@ -49,6 +52,8 @@ class ListPoller:
         self._now = files.cache.now
         self._polled: SignedLists | None = None
         self._agreements: LRUCache[str, tuple[int, Agreement]] = LRUCache(AGREEMENTS_MAX)
+        self._confirmed: dict[str, datetime] = {}
+        """The validation time behind each package's oldest response that polls may still renew."""
         self._served: set[str] = set()
         self._used_at: datetime | None = None
         self._paused_until: datetime | None = None
@@ -77,11 +82,13 @@ class ListPoller:
     async def confirmation(self, path: str) -> ValidatedFile | None:
         """Return a cached package and the time of the lists, if current lists confirm it."""
         row = self._files.index.get(path) if self.is_current else None
-        if row is None or row.retained is not None:  # only a revalidation ends retained flags
+        if row is None or self._files.cache.age(row) >= CONFIRMS_FOR:
             return None
         agreement = await self.agreement(row, remember=True)
-        if agreement is None or not agreement.confirms(self._files.cache.checked_at(row)):
+        checked_at = self._files.cache.checked_at(row)
+        if agreement is None or not agreement.confirms(checked_at):
             return None
+        self._confirmed.setdefault(path, checked_at)
         assert self._polled is not None
         return ValidatedFile(row, self._polled.as_of)
 
@@ -161,6 +168,10 @@ class ListPoller:
         self._polled = lists
         for name in changed:
             self._files.index.invalidate(PACKAGES + name)
+        oldest = self._now() - CONFIRMS_FOR
+        for path in [path for path, checked_at in self._confirmed.items() if checked_at <= oldest]:
+            del self._confirmed[path]
+            self._files.index.invalidate(path)
         self.on_confirmed(self._polled.as_of)
         if self._used_at is not None:
             self._files.index.record_use(USE_MARKER, self._used_at)

@@ -7,23 +7,25 @@ applies release rules and verifies content for both mirror URLs.
 from __future__ import annotations
 
 import random
-import re
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, TypeVar
 
+import msgspec
+
 from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.operations import cached_files
-from hexhub.domain.rules.package_sources import PackageSource
+from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.release_rules import RuleSet
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed, Unavailable
 from hexhub.formats import registry as wire, resource_path
 from hexhub.mirror import builds, installs
 from hexhub.mirror.cache_import import CacheImport
 from hexhub.mirror.cache_index import CacheIndex
+from hexhub.mirror.fact_store import FactStore
 from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.list_entries import ListEntries
@@ -35,6 +37,7 @@ from hexhub.mirror.release_status import ReleaseStatuses
 from hexhub.mirror.search import UpstreamSearch
 from hexhub.mirror.upstream import Upstream
 from hexhub.mirror.upstream_licenses import UpstreamLicenses
+from hexhub.mirror.verdicts import UpstreamVerdicts
 from hexhub.mirror.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import open_referenced
@@ -52,8 +55,6 @@ T = TypeVar("T")
 
 UPKEEP_EVERY_S = 60.0
 PROBE_EVERY_S = 3.0
-PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
-"""Valid upstream package names. hex.pm used to allow uppercase letters."""
 
 
 class Mirror:
@@ -72,10 +73,19 @@ class Mirror:
         self.is_public = upstream.name == PUBLIC
         self.copies = CacheIndex(store, clock, upstream.name)
         self.mirrored = FileCache(upstream, self.copies, storage, small, clock)
-        self.verified = VerifiedFiles(self.copies, self.mirrored, storage, small, public_key)
-        self.licenses = UpstreamLicenses(upstream, self.verified, active_rules, self.document)
-        self.poller = ListPoller(upstream, self.verified)
-        self.refresher = PackageRefresher(self.verified, self.poller, self.require_public_name)
+        self.facts = FactStore(self.copies, clock)
+        self.verified = files = VerifiedFiles(
+            self.copies, self.mirrored, storage, small, public_key, self.facts
+        )
+        self.names = PrivateNames(upstream, files)
+        self.poller = ListPoller(upstream, files)
+        self.refresher = PackageRefresher(files, self.poller, self.names.require_public)
+        self.releases = ReleaseStatuses(upstream, files, self.poller, self.names, active_rules)
+        self.licenses = UpstreamLicenses(files, self.names)
+        self.verdicts = UpstreamVerdicts(upstream, files, self.licenses, active_rules)
+        self.search = UpstreamSearch(upstream, files, self.names)
+        self.offline = OfflineRegistry(upstream, files, self.names)
+        self.imports = CacheImport(files, self.releases, self.cache_policy)
         self.now = clock.now
         self.active_rules = active_rules
         self.quota = 0
@@ -83,32 +93,11 @@ class Mirror:
         self.can_download: Callable[[str], Awaitable[bool]] | None = None
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
         self._storage = storage
-        self.names = PrivateNames(self, store)
-        self.search = UpstreamSearch(self)
-        self.releases = ReleaseStatuses(self)
-        self.offline = OfflineRegistry(self)
-        self.imports = CacheImport(self)
 
     @property
     def rules(self) -> RuleSet:
         """The rules for upstream releases."""
-        return self.active_rules.for_repository(self.upstream.name)
-
-    # Access checks
-
-    def require_public_name(self, name: str) -> None:
-        """Raise NotFound for an invalid or withheld name, exactly as for an unknown package."""
-        if (
-            not PACKAGE_NAME.fullmatch(name)
-            or self.names.source(name) is not PackageSource.UPSTREAM
-        ):
-            raise NotFound
-
-    def require_unblocked(
-        self, name: str, version: str, package: wire.RegistryPackage | None
-    ) -> None:
-        """Raise RefusedByRule for a release of the upstream that a rule blocks."""
-        self.active_rules.require_unblocked(self.upstream.name, name, version, package)
+        return self.verdicts.rules
 
     # The registry
 
@@ -123,24 +112,12 @@ class Mirror:
     async def package(
         self, name: str, *, newer_than: datetime | None = None, trust_lists: bool = False
     ) -> tuple[CacheResult, wire.RegistryPackage]:
-        """Return a package as the upstream signed it, and its content with any retained flags.
-
-        Downloads pass `trust_lists`: a copy that the polled lists confirm is not revalidated, and a
-        slow upstream is not awaited. The lists do not show every change, so checks must not use it.
-        """
-        await self.names.require_requestable(name)
-        path = f"packages/{name}"
-
-        async def find() -> CacheResult:
-            return await self.mirrored.get(
-                path,
-                self.verified.package,
-                newer_than=newer_than,
-                patient=not trust_lists,
-                listed=await self.poller.confirmation(path) if trust_lists else None,
-            )
-
-        return await self.mirrored.read(find, lambda copy: self.verified.read_flagged(copy.row))
+        """Like `ReleaseStatuses.package`, for callers that need only the entry."""
+        copy, known = await self.releases.package(
+            name, newer_than=newer_than, trust_lists=trust_lists
+        )
+        assert known.entry is not None
+        return copy, known.entry
 
     def count_hits(self, key: str, state: str, times: int) -> None:
         """Count the responses that the response cache sent for a file, if it is this upstream's."""
@@ -150,40 +127,50 @@ class Mirror:
 
     async def tarball(self, name: str, version: str) -> CacheResult:
         """Return a tarball verified against the signed registry. Raises RefusedByRule."""
-        self.require_public_name(name)
+        self.names.require_public(name)
         path = f"tarballs/{name}-{version}.tar"
-        package = None
+        known = KnownPackage(name)
         kept = self.copies.get(path)
         if kept is None or (self.rules.needs_facts and kept.removed_at is None):
-            package = await self._package_with(name, version)
-            if self.rules.asks_for_licenses:
-                package = await self.licenses.require(package, version)
-        self.require_unblocked(name, version, package)
+            known = await self._package_with(name, version)
+        if self.rules.rules:
+            await self.verdicts.require_allowed(known, version)
         try:
             return await self.mirrored.get(path, self.verified.tarball)
+        except NotFound:
+            if self.is_public:
+                raise
+            raise NotLicensed(
+                f"the upstream {self.upstream.name} lists {name} {version}, but refuses its "
+                "tarball. If its license does not cover this release, use an older one"
+            ) from None
         except BadUpstreamResponse:
             # The release may have been republished since its registry entry was cached.
-            before = checksum_of(package, version)
             _, package = await self.package(name, newer_than=self.now())
-            if checksum_of(package, version) == before:
+            if checksum_of(package, version) == checksum_of(known.entry, version):
                 raise
         self.mirrored.clear_failure(path)
+        if self.rules.rules:  # the new content can have another license
+            await self.verdicts.require_allowed(await self._package_with(name, version), version)
         return await self.mirrored.get(path, self.verified.tarball)
 
-    async def _package_with(self, name: str, version: str) -> wire.RegistryPackage:
+    async def _package_with(self, name: str, version: str) -> KnownPackage:
         """The package, fetched again when it lacks this release. Raises NotFound."""
-        package = (await self.package(name, trust_lists=True))[1]
-        if not _has(package, version):
-            again = self.now() - REFETCH_INTERVAL
-            package = (await self.package(name, newer_than=again))[1]
+        _, known = await self.releases.package(name, trust_lists=True)
+        if version not in known.releases:
+            _, known = await self.releases.package(name, newer_than=self.now() - REFETCH_INTERVAL)
         # A cached tarball is served even after its removal, since lock files refer to it.
-        if not _has(package, version) and self.copies.get(f"tarballs/{name}-{version}.tar") is None:
+        if version not in known.releases and not self.copies.get(f"tarballs/{name}-{version}.tar"):
             raise NotFound
-        return package
+        return known
 
     async def docs(self, name: str, version: str) -> CacheResult:
         """Return a release's docs archive, fetching and caching it if needed."""
         await self.names.require_requestable(name)
+        if version in self.facts.get(name).removals:  # a stale proxy may still have its docs
+            await self._package_with(name, version)
+            if (await self.releases.cached(name, version)).state is State.REMOVED:
+                raise NotFound
         return await self.mirrored.get(f"docs/{name}-{version}.tar.gz", self.verified.docs)
 
     async def document(self, name: str, path: str) -> CacheResult:
@@ -214,7 +201,7 @@ class Mirror:
         if resource.kind not in kinds:
             raise NotFound(f"{path} is not mirrored")
         if resource.name:
-            self.require_public_name(resource.name)
+            self.names.require_public(resource.name)
         return kinds[resource.kind]
 
     async def fetch_for_peer(self, path: str, newer_than: datetime | None) -> ValidatedFile:
@@ -223,7 +210,9 @@ class Mirror:
         if kind is self.verified.tarball:
             name, _, rest = path.removeprefix("tarballs/").partition("-")
             await self._package_with(name, rest.removesuffix(".tar"))
-        return await self.mirrored.fetch_for_peer(path, kind, newer_than)
+        found = await self.mirrored.fetch_for_peer(path, kind, newer_than)
+        removals = self.facts.pending_removals(path.removeprefix("packages/"))
+        return msgspec.structs.replace(found, removals=removals)
 
     async def repair(self, key: str) -> None:
         """Download a cached file whose object is missing or corrupt. Raises NotFound."""
@@ -231,7 +220,7 @@ class Mirror:
         if path is None:
             raise NotFound
         if path.startswith("api/"):
-            self.require_public_name(path.removeprefix("api/packages/").partition("/")[0])
+            self.names.require_public(path.removeprefix("api/packages/").partition("/")[0])
             kind = self.verified.document
         else:
             kind = await self.cache_policy(path)
@@ -271,7 +260,15 @@ class Mirror:
     def evict(self, rows: Iterable[CachedFile]) -> None:
         """Evict files. Garbage collection deletes their objects."""
         for row in rows:
+            if row.path.startswith("packages/"):
+                self.verified.facts.before_eviction(row)
             self.mirrored.evict(row.path)
+
+    async def evict_path(self, row: CachedFile) -> None:
+        """Evict one file. For a registry entry, this accepts the withdrawal of its flags."""
+        self.mirrored.evict(row.path)
+        if row.path.startswith("packages/"):
+            await self.facts.accept_withdrawals(row.path.removeprefix("packages/"), self.now())
 
     def tasks(self) -> Iterable[Task]:
         """Return the tasks that follow the upstream, check name collisions and enforce the quota."""
@@ -295,7 +292,7 @@ class Mirror:
 
     async def _survey(self) -> None:
         await self.copies.load_removed()
-        await self.verified.removals.flush()
+        await self.facts.flush()
         if self.is_public:  # hosted names collide only with the public upstream's
             await self.names.backfill()
 
@@ -314,10 +311,7 @@ class Mirror:
         """Cancel downloads, flush the cache index and close the upstream connections."""
         self.names.close()
         await self.mirrored.close()
+        await self.facts.close()
         await self.copies.close()
         await self.upstream.close()
         self.verified.close()
-
-
-def _has(package: wire.RegistryPackage, version: str) -> bool:
-    return any(release.version == version for release in package.releases)

@@ -12,17 +12,17 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import timedelta
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TypeAlias
 
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.mirror.file_cache import CacheResult
 from hexhub.mirror.list_entries import ListEntries
+from hexhub.mirror.private_names import PrivateNames
+from hexhub.mirror.upstream import Upstream
+from hexhub.mirror.verified_files import VerifiedFiles
 from hexhub.schema import PUBLIC
-
-if TYPE_CHECKING:
-    from hexhub.mirror.mirror import Mirror
 
 TARBALLS = "tarballs/"
 
@@ -31,21 +31,22 @@ Releases: TypeAlias = dict[str, frozenset[str]]
 
 
 class OfflineRegistry:
-    def __init__(self, mirror: Mirror) -> None:
-        self._mirror = mirror
+    def __init__(self, upstream: Upstream, files: VerifiedFiles, names: PrivateNames) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._names = names
         self._known: tuple[object, dict[str, Releases]] = (None, {})
 
     @property
     def revision(self) -> object:
         """A value that changes whenever the installable releases may; None while online."""
-        mirror = self._mirror
-        if not mirror.upstream.settings.offline:
+        if not self._upstream.settings.offline:
             return None
-        return mirror.copies.changes, mirror.names.changes
+        return self._files.index.changes, self._names.changes
 
     async def installable(self, name: str) -> frozenset[str] | None:
         """Return the versions to offer; None if the mirror is online."""
-        if not self._mirror.upstream.settings.offline:
+        if not self._upstream.settings.offline:
             return None
         releases = await self._releases(name)
         if len(releases) < 2:
@@ -87,31 +88,31 @@ class OfflineRegistry:
         return known[name]
 
     async def _read_releases(self, name: str) -> Releases:
-        mirror = self._mirror
         await asyncio.sleep(0)
-        row, cached = mirror.copies.get(f"packages/{name}"), mirror.copies.tarballs(name)
+        row, cached = self._files.index.get(f"packages/{name}"), self._files.index.tarballs(name)
         if row is None or not cached:
             return {}
-        package = await mirror.verified.read_package(row, remember=False)
+        package = await self._files.read_package(row, remember=False)
+        if self._files.facts.store.get(name).removals:  # reading the facts fills memory caches
+            package = (await self._files.facts.read(name, row)).entry or package
         return {
             release.version: frozenset(
                 each.package
                 for each in release.dependencies
                 if not each.optional
-                and each.repository in (None, mirror.upstream.name)
-                and mirror.names.source(each.package) is not PackageSource.HOSTED
+                and each.repository in (None, self._upstream.name)
+                and self._names.source(each.package) is not PackageSource.HOSTED
             )
-            for release in mirror.releases.without_removed(package)
+            for release in package.releases
             if release.version in cached
         }
 
     async def filter_index(self, path: str, entries: ListEntries) -> ListEntries:
         """Return the entries of `names` or `versions`; while offline, only installable releases."""
-        mirror = self._mirror
-        if not mirror.upstream.settings.offline:
+        if not self._upstream.settings.offline:
             return entries
         cached: dict[str, set[str]] = {}
-        async for rows in mirror.copies.batches(TARBALLS):
+        async for rows in self._files.index.batches(TARBALLS):
             for row in rows:
                 file = row.path.removeprefix(TARBALLS).removesuffix(".tar")
                 name, _, version = file.partition("-")
@@ -127,7 +128,7 @@ class OfflineRegistry:
                 return ListEntries(wire.join((entries[name] for name in cached), PUBLIC))
             return ListEntries(wire.join(_only_versions(entries, cached).values(), PUBLIC))
 
-        return await mirror.verified.on_thread(build)
+        return await self._files.on_thread(build)
 
 
 def short_lived(copy: CacheResult) -> CacheResult:

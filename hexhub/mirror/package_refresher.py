@@ -1,21 +1,21 @@
 """Revalidates cached packages in the background, so that clients rarely wait for the upstream.
 
 One member refreshes the packages that the polled lists do not confirm. Each node also revalidates
-the packages that it served, because the lists do not show every change. Correctness does not depend
-on the first part: a package that the lists do not confirm is revalidated when it is requested.
+the recently used packages, because the lists do not show every change. Correctness does not depend
+on this task: a package that the lists do not confirm is revalidated when it is requested.
 """
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-import msgspec
-
 from hexhub.errors import HubError
-from hexhub.mirror.list_poller import PACKAGES, ListPoller
+from hexhub.mirror.file_cache import PEER_MAX_AGE
+from hexhub.mirror.list_poller import IDLE_AFTER, PACKAGES, ListPoller
 from hexhub.task_runner import Task, for_each
 
 if TYPE_CHECKING:
@@ -24,11 +24,14 @@ if TYPE_CHECKING:
 
 AFTER_USE = timedelta(minutes=10)
 """A used package is revalidated if its last validation is older than this."""
+REVALIDATE_AFTER = timedelta(minutes=50)
+"""The interval for packages that were used within `IDLE_AFTER`. It precedes `CONFIRMS_FOR`."""
+SCAN_EVERY = timedelta(minutes=2)
 RETRY_MIN = timedelta(seconds=25)
 RETRY_MAX = timedelta(hours=12)
 """Backoff for a package that still differs after a refresh, as when a CDN lags."""
 BATCH_MAX = 200
-"""Limit per run on changed packages, and again on used ones."""
+"""Limit per run on changed packages, on just used ones, and on overdue ones."""
 CONCURRENCY = 4
 ROWS_AT_ONCE = 50
 IDLE_RUN_S = 300.0
@@ -47,6 +50,9 @@ class PackageRefresher:
         self._require_public_name = require_public_name
         self._retries: dict[str, tuple[datetime, timedelta]] = {}
         """The next attempt and the last delay of each package that is due."""
+        self._attempts: dict[str, datetime] = {}
+        """The last attempt for each overdue package, so that failing ones starve no others."""
+        self._next_scan: datetime | None = None
 
     def task(self) -> Task:
         """A separate task, so that slow refreshes never delay a poll."""
@@ -59,6 +65,7 @@ class PackageRefresher:
             if coordinator is None or coordinator.is_refresher():
                 await for_each(await self._due(), self._refresh_changed, CONCURRENCY)
             await for_each(self._used(), self._refresh, CONCURRENCY)
+            await for_each(await self._overdue(), self._refresh_overdue, CONCURRENCY)
         await self._files.index.flush_uses()
 
     async def _due(self) -> list[str]:
@@ -78,16 +85,29 @@ class PackageRefresher:
         if agreement.settled_at is None:
             return agreement.differs
         if agreement.confirms(self._cache.checked_at(row)):
-            self._share_confirmation(row, agreement.settled_at)
             return False
         return agreement.settled_at <= self._cache.now()
 
-    def _share_confirmation(self, row: CachedFile, settled_at: datetime) -> None:
-        """Replicate the one validation that other nodes and restarts must know about."""
-        recorded = max(row.fetched_at, row.confirmed_at or row.fetched_at)
-        if recorded < settled_at and self._files.index.get(row.path) == row:
-            checked_at = self._cache.checked_at(row)
-            self._files.index.put(msgspec.structs.replace(row, confirmed_at=checked_at))
+    async def _overdue(self) -> list[str]:
+        """Return the recently used packages that the lists will soon stop confirming."""
+        index, now = self._files.index, self._cache.now()
+        if self._next_scan is not None and self._next_scan - SCAN_EVERY <= now < self._next_scan:
+            return []
+        self._attempts = {path: at for path, at in self._attempts.items() if now - at < AFTER_USE}
+        found = []
+        async for rows in index.batches(PACKAGES, ROWS_AT_ONCE, pause_s=0.001):
+            for row in rows:
+                if self._cache.age(row) >= REVALIDATE_AFTER and row.path not in self._attempts:
+                    used_at = index.recorded_use(row.path)
+                    if used_at is not None and now - used_at < IDLE_AFTER:
+                        found.append((used_at, row.path))
+        self._next_scan = None if len(found) > BATCH_MAX else now + SCAN_EVERY
+        return [path for _, path in heapq.nlargest(BATCH_MAX, found)]
+
+    async def _refresh_overdue(self, path: str) -> None:
+        """Another member's validation counts, so a cluster sends no more requests than one node."""
+        self._attempts[path] = self._cache.now()
+        await self._refresh(path, REVALIDATE_AFTER)
 
     def _used(self) -> list[str]:
         used, found = self._poller.used_packages, list[str]()
@@ -106,10 +126,10 @@ class PackageRefresher:
         if row is None or not await self._is_due(row):
             del self._retries[path]
 
-    async def _refresh(self, path: str) -> None:
+    async def _refresh(self, path: str, max_age: timedelta = PEER_MAX_AGE) -> None:
         """A failure leaves the cached copy in place, and is counted like any upstream request."""
         if not self._poller.is_current or self._files.index.get(path) is None:
             return
         with suppress(HubError):
             self._require_public_name(path.removeprefix(PACKAGES))
-            await self._cache.refresh(path, self._files.package)
+            await self._cache.refresh(path, self._files.package, max_age)

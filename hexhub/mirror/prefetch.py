@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from hexhub.domain.catalog import packages, registry
@@ -14,21 +13,13 @@ from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
 from hexhub.formats import registry as wire
 from hexhub.mirror import version_solver
 from hexhub.mirror.file_cache import CacheResult
+from hexhub.mirror.file_result import FileResult
 from hexhub.schema import PUBLIC
 
 if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
 
 POLL_S = 0.05
-
-
-@dataclass(frozen=True, slots=True)
-class FileResult:
-    """The outcome of a prefetch, export or import for one file."""
-
-    path: str
-    status: str
-    why: str = ""
 
 
 async def fetch_lists(mirror: Mirror) -> list[FileResult]:
@@ -92,18 +83,14 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
                     return list(hosted.releases)
         try:
             await wait_for_download(mirror, f"packages/{name}", lambda: _entry(mirror, name))
-            _, package = await mirror.package(name)
+            _, known = await mirror.releases.package(name)
         except NotFound:
             return []
-        rules, now = mirror.rules, mirror.now()
-        if rules.asks_for_licenses:
-            package = await mirror.licenses.require(package)
-        facts = mirror.active_rules.with_advisories(mirror.upstream.name, rules, package)
-        return [
-            each
-            for each in mirror.releases.without_removed(package)
-            if not rules.evaluate(name, each.version, facts, now).refused
-        ]
+        verdicts = await mirror.verdicts.of_package(known)
+        if verdicts.error is not None:
+            raise verdicts.error
+        releases = known.entry.releases if known.entry else ()
+        return [each for each in releases if each.version not in verdicts.blocked]
 
     return await version_solver.solve(name, requirement, load, mirror.upstream.name)
 

@@ -16,7 +16,9 @@ from hexhub.domain.core import cluster_version
 from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
-from hexhub.formats import registry as wire
+from hexhub.formats import registry as wire, resource_path
+from hexhub.mirror.signed_files import SignedFiles
+from hexhub.mirror.upstream import Upstream
 from hexhub.schema import (
     PUBLIC,
     AllowedName,
@@ -29,18 +31,23 @@ from hexhub.schema import (
 )
 
 if TYPE_CHECKING:
-    from cluster import Change, Store
-    from hexhub.mirror.mirror import Mirror
+    from cluster import Change
 
 BATCH_MAX = 200
+PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
+"""Valid upstream package names. hex.pm used to allow uppercase letters."""
 CLAIMS = frozenset({Package, FormerName, ReservedName, AllowedName})
 """The tables that `package_sources` reads."""
 
 
 class PrivateNames:
-    def __init__(self, mirror: Mirror, store: Store) -> None:
-        self._mirror = mirror
-        self._store = store
+    def __init__(self, upstream: Upstream, files: SignedFiles) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._copies = files.index
+        self._store = store = files.index.store
+        self._now = files.cache.now
+        self._is_public = upstream.name == PUBLIC
         self._backfilled: bytes | None = None
         """The log history whose former names are complete."""
         self.is_known_elsewhere: Callable[[str], Awaitable[bool]] = _never
@@ -76,11 +83,16 @@ class PrivateNames:
 
     def source(self, name: str) -> PackageSource:
         """Return the source of a name in this upstream's repository."""
-        if not self._mirror.is_public:
+        if not self._is_public:
             # Clients name this repository explicitly, so no package can be confused.
             return PackageSource.UPSTREAM
         with self._store.view() as view:
             return package_sources.resolve(view, name)
+
+    def require_public(self, name: str) -> None:
+        """Raise NotFound for an invalid or withheld name, exactly as for an unknown package."""
+        if not PACKAGE_NAME.fullmatch(name) or self.source(name) is not PackageSource.UPSTREAM:
+            raise NotFound
 
     async def require_requestable(self, name: str) -> None:
         """Raise NotFound unless a package may be requested. Raises the errors of fetching a list.
@@ -88,23 +100,22 @@ class PrivateNames:
         A name that belongs to another repository is sent only if this upstream lists it too. It is
         not withheld outright, or a vendor could make any public package unavailable.
         """
-        mirror = self._mirror
-        mirror.require_public_name(name)
-        is_hosted = not mirror.is_public and name.lower() in self.hosted
+        self.require_public(name)
+        is_hosted = not self._is_public and name.lower() in self.hosted
         if not (is_hosted or await self.is_known_elsewhere(name)):
             return
-        if name in self.declared or mirror.copies.get(f"packages/{name}") is not None:
+        if name in self.declared or self._copies.get(f"packages/{name}") is not None:
             return
-        if mirror.is_public:
+        if self._is_public:
             with self._store.view() as view:
                 if "upstream" in package_sources.claims(view, name).exceptions.values():
                     return
-        if name not in (await mirror.entries("names"))[1]:
+        if name not in (await self._files.entries("names"))[1]:
             raise NotFound
 
     def withheld_among(self, names: Iterable[str]) -> set[str]:
         """Return the names that must not be requested from the upstream or served from it."""
-        if not self._mirror.is_public:
+        if not self._is_public:
             return set()
         with self._store.view() as view:
             return package_sources.not_upstream(view, names, self.hosted)
@@ -114,7 +125,7 @@ class PrivateNames:
 
         Substrings of hosted, former and vendor names count, unless a public name has them too.
         """
-        mirror, text = self._mirror, text.lower()
+        text = text.lower()
         words = set(re.findall("[a-z0-9_]+", text))
         with self._store.view() as view:
             if any(
@@ -127,9 +138,9 @@ class PrivateNames:
         parts = [word for word in words if any(word in name for name in ours)]
         if not named and not parts:
             return False
-        for newer_than in (None, mirror.now()):  # revalidate, as the package may be new upstream
+        for newer_than in (None, self._now()):  # revalidate, as the package may be new upstream
             try:
-                _, theirs = await mirror.verified.entries("names", newer_than)
+                _, theirs = await self._files.entries("names", newer_than)
             except (HubError, TimeoutError):
                 return True
             if all(name in theirs for name in named) and all(
@@ -144,18 +155,18 @@ class PrivateNames:
         True if the upstream has no valid list. A stale list is authoritative only in offline mode,
         because otherwise a missing package may simply be new. Raises NotFound for a withheld name.
         """
-        self._mirror.require_public_name(name)
-        if self._mirror.copies.get("names") is None and self._has_documents(name):
+        self.require_public(name)
+        if self._copies.get("names") is None and self._has_documents(name):
             return True  # without a list, the lookup would fail during an outage
         try:
-            copy, entries = await self._mirror.entries("names")
-            return name in entries or (copy.failed and not self._mirror.upstream.settings.offline)
+            copy, entries = await self._files.entries("names")
+            return name in entries or (copy.failed and not self._upstream.settings.offline)
         except (NotFound, BadUpstreamResponse):
             return True
 
     def _has_documents(self, name: str) -> bool:
         """Whether an API response about a package or one of its releases is cached."""
-        path, copies = f"api/packages/{name}", self._mirror.copies
+        path, copies = f"api/packages/{name}", self._copies
         with self._store.view() as view:
             below = next(copies.scan(view, f"{path}/"), None)
         return copies.get(path) is not None or (
@@ -167,7 +178,7 @@ class PrivateNames:
 
         Cached files of any age prove that it has, and only a current list that it has not.
         """
-        if self._mirror.copies.get(f"packages/{name}") is not None:
+        if self._copies.get(f"packages/{name}") is not None:
             return "exists"
         entries, is_current = await self._listed_names()
         return "exists" if name in (entries or ()) else "none" if is_current else "unchecked"
@@ -182,24 +193,24 @@ class PrivateNames:
 
     async def _listed_names(self) -> tuple[Mapping[str, bytes] | None, bool]:
         """Return the best available `names`, and whether it is current."""
-        settings = self._mirror.upstream.settings
+        settings = self._upstream.settings
         with suppress(TimeoutError, HubError):
             async with asyncio.timeout(settings.wait_s):
-                copy, entries = await self._mirror.entries("names")
+                copy, entries = await self._files.entries("names")
                 return entries, settings.offline or not copy.failed
         return await self.cached_names(), False
 
     async def cached_names(self) -> Mapping[str, bytes] | None:
         """Return the cached `names` without a request; None if it is missing or unreadable."""
-        row = self._mirror.copies.get("names")
+        row = self._copies.get("names")
         try:
-            return await self._mirror.verified.read_list(row) if row else None
+            return await self._files.read_list(row) if row else None
         except HubError:
             return None
 
     async def check_names(self) -> None:
         """Record and log new collisions of hosted and former names with upstream names."""
-        mirror, own_names = self._mirror, self.hosted
+        own_names = self.hosted
         former = [
             row
             async for rows in table_scans.rows(self._store, FormerName, pause_s=0)
@@ -212,10 +223,10 @@ class PrivateNames:
             unchecked = upstream_names.list_unchecked(view)
         published = max((each.created_at for each in unchecked), default=None)
         try:
-            copy, entries = await mirror.verified.entries("names", published)
+            copy, entries = await self._files.entries("names", published)
         except HubError:
             return
-        offline = mirror.upstream.settings.offline
+        offline = self._upstream.settings.offline
 
         def since(name: str) -> datetime | None:
             # Behind an air gap, an unchecked package may have been in use for months.
@@ -263,7 +274,7 @@ class PrivateNames:
         names = [(found[name], name) for name, new in zip(found, unrecorded, strict=True) if new]
         for start in range(0, len(names), BATCH_MAX):
             batch = names[start : start + BATCH_MAX]
-            await self._store.transact(upstream_names.backfill_former, batch, self._mirror.now())
+            await self._store.transact(upstream_names.backfill_former, batch, self._now())
         self._backfilled = history if final else None
 
     def _audited_packages(self) -> Iterator[tuple[str, str]]:

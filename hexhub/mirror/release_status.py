@@ -1,4 +1,4 @@
-"""States what is known about an upstream release, for the gate, alerts, rules and pages."""
+"""Fetches upstream packages with their facts, and states what is known about a release."""
 
 from __future__ import annotations
 
@@ -6,20 +6,19 @@ import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from enum import Enum
-from typing import TYPE_CHECKING
 
 from cluster import ClusterError
+from hexhub.derived.active_rules import ActiveRules
+from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire
 from hexhub.mirror import verification
-from hexhub.mirror.upstream import AccessDenied, Fetched
-
-if TYPE_CHECKING:
-    from hexhub.mirror.file_cache import CacheResult
-    from hexhub.mirror.mirror import Mirror
-    from hexhub.mirror.signed_lists import SignedLists
+from hexhub.mirror.file_cache import CacheResult
+from hexhub.mirror.list_poller import ListPoller
+from hexhub.mirror.private_names import PACKAGE_NAME, PrivateNames
+from hexhub.mirror.upstream import AccessDenied, Fetched, Upstream
+from hexhub.mirror.verified_files import VerifiedFiles
 
 REFRESH_AFTER = timedelta(seconds=5)
 """The age from which a cached file that contradicts the caller is fetched again."""
@@ -28,121 +27,131 @@ ERROR_SHOWN = timedelta(minutes=10)
 BARRIER_WAIT_S = 1.0
 
 
-class State(Enum):
-    PRESENT = "present"
-    ABSENT = "absent"
-    """The release does not exist, and is not known to have existed."""
-    REMOVED = "removed"
-    WITHHELD = "withheld"
-    """The upstream has the package, but this hub neither serves nor requests it."""
-    UNDETERMINED = "undetermined"
-
-
 @dataclass(frozen=True, slots=True)
 class ReleaseStatus:
     """A release's state, and when the upstream last confirmed it."""
 
     state: State
+    known: KnownPackage
     as_of: datetime | None = None
-    package: wire.RegistryPackage | None = None
     release: wire.RegistryRelease | None = None
-    """Set only if the release is present, or withheld and in the cached entry."""
+    """Set if the release is present, contradicted, or withheld and in the cached entry."""
     stale: bool = False
     """Whether the registry entry has expired and could not be revalidated."""
 
 
 class ReleaseStatuses:
-    def __init__(self, mirror: Mirror) -> None:
-        self._mirror = mirror
-        self._removals = mirror.verified.removals
+    def __init__(
+        self,
+        upstream: Upstream,
+        files: VerifiedFiles,
+        poller: ListPoller,
+        names: PrivateNames,
+        rules: ActiveRules,
+    ) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._cache = files.cache
+        self._poller = poller
+        self._names = names
+        self._rules = rules
         self._probed: tuple[datetime, bool] | None = None
         self._lists_failed_at: datetime | None = None
 
-    def known(
-        self, name: str, version: str, package: wire.RegistryPackage | None = None
-    ) -> ReleaseStatus:
-        """Return the status without a request, given the cached registry entry if it is loaded.
+    async def package(
+        self, name: str, *, newer_than: datetime | None = None, trust_lists: bool = False
+    ) -> tuple[CacheResult, KnownPackage]:
+        """Return a package's signed file and its facts. Raises NotFound and the cache's errors.
 
-        Only `lookup` can establish absence, which needs current evidence.
+        Downloads pass `trust_lists`: a copy that the polled lists confirm is not revalidated, and a
+        slow upstream is not awaited. The lists do not show every change, so checks must not use it.
         """
-        row = self._mirror.copies.get(f"packages/{name}")
-        as_of = self._removals.validated_at(row) if row else None
-        releases = package.releases if package else ()
-        release = next((each for each in releases if each.version == version), None)
-        removal = self._removals.get(name, version)
-        if removal is not None:
-            restored = release is not None and as_of is not None and as_of >= removal.confirmed_at
-            if not restored:
-                return ReleaseStatus(State.REMOVED, removal.confirmed_at, package)
-        if release is not None:
-            return ReleaseStatus(State.PRESENT, as_of, package, release)
-        return ReleaseStatus(State.UNDETERMINED, None, package)
+        await self._names.require_requestable(name)
+        is_checked = not trust_lists or self._rules.for_repository(self._upstream.name).needs_facts
+        copy, known = await self._read(name, newer_than, trust_lists, is_checked)
+        may_wait = not trust_lists or not self._upstream.is_slow("repo")
+        if is_checked and known.is_contradicted and copy.state == "hit" and may_wait:
+            # The entry is probably just older than the list, and must not block a build for that.
+            copy, known = await self._read(name, self._cache.now() - REFRESH_AFTER, False, True)
+        if known.removed and not known.releases and known.is_amended:
+            raise NotFound  # the entry has only removed releases
+        return copy, known
 
-    async def cached(self, name: str, version: str) -> ReleaseStatus:
-        """Return the status from the cached registry entry, without a request."""
-        return self.known(name, version, await self.cached_entry(name))
+    async def _read(
+        self, name: str, newer_than: datetime | None, trust_lists: bool, is_checked: bool
+    ) -> tuple[CacheResult, KnownPackage]:
+        path = f"packages/{name}"
 
-    async def cached_entry(self, name: str) -> wire.RegistryPackage | None:
-        """Return a package's cached registry entry; None if it is missing or unreadable."""
-        row = self._mirror.copies.get(f"packages/{name}")
-        try:
-            return await self._mirror.verified.read_flagged(row) if row else None
-        except HubError:
-            return None
+        async def find() -> CacheResult:
+            return await self._cache.get(
+                path,
+                self._files.package,
+                newer_than=newer_than,
+                patient=not trust_lists,
+                listed=await self._poller.confirmation(path) if trust_lists else None,
+            )
 
-    def without_removed(self, package: wire.RegistryPackage) -> tuple[wire.RegistryRelease, ...]:
-        """Return the releases of a cached entry, except those known to be removed since."""
-        recorded = self._removals.versions(package.name)
-        return tuple(
-            each
-            for each in package.releases
-            if each.version not in recorded
-            or self.known(package.name, each.version, package).state is State.PRESENT
+        return await self._cache.read(
+            find, lambda copy: self._files.facts.read(name, copy.row, lists=is_checked)
         )
 
-    def removed_versions(self, name: str, package: wire.RegistryPackage | None) -> set[str]:
-        """Return the versions known to be removed, given the cached registry entry if any."""
-        return {
-            version
-            for version in self._removals.versions(name)
-            if self.known(name, version, package).state is State.REMOVED
-        }
+    async def cached_package(self, name: str) -> KnownPackage:
+        """Return a package's facts without a request. Its entry may be missing or unreadable."""
+        if not PACKAGE_NAME.fullmatch(name):
+            return KnownPackage(name)
+        with suppress(HubError):
+            return await self._files.facts.read(name, self._files.index.get(f"packages/{name}"))
+        return await self._files.facts.read(name, None)
+
+    async def cached(self, name: str, version: str) -> ReleaseStatus:
+        """Return the status without a request. Only `lookup` can establish absence."""
+        return self._status(await self.cached_package(name), version)
+
+    def _status(self, known: KnownPackage, version: str) -> ReleaseStatus:
+        if (release := known.releases.get(version)) is not None:
+            return ReleaseStatus(known.state(version), known, known.as_of, release)
+        is_valid = PACKAGE_NAME.fullmatch(known.name)
+        if is_valid and (removal := self._files.removals.get(known.name, version)):
+            return ReleaseStatus(State.REMOVED, known, removal.confirmed_at)
+        return ReleaseStatus(State.UNDETERMINED, known)
 
     async def lookup(self, name: str, version: str, checksum: str | None = None) -> ReleaseStatus:
         """Return the current status. An upstream failure is a status, not an exception.
 
         An entry whose outer checksum differs from the hexadecimal `checksum` is fetched again.
         """
-        mirror = self._mirror
         try:
-            mirror.require_public_name(name)
+            self._names.require_public(name)
         except NotFound:
-            if mirror.names.source(name) is not PackageSource.UPSTREAM:
+            if self._names.source(name) is not PackageSource.UPSTREAM:
                 return await self._lookup_withheld(name, version)
-            return ReleaseStatus(State.ABSENT, mirror.now())
-        package, absent_at, stale = None, None, False
+            return ReleaseStatus(State.ABSENT, KnownPackage(name), self._cache.now())
+        known, absent_at, stale = None, None, False
         try:
-            copy, package = await self._current_entry(name, version, checksum)
+            copy, known = await self._current_entry(name, version, checksum)
             stale = copy.state == "stale"
-            absent_at = None if stale else self._removals.validated_at(copy.row)
+            absent_at = None if stale else known.as_of
         except NotFound:
             absent_at = await self._confirm_absence(name)
         except (HubError, TimeoutError):
             pass
-        found = self.known(name, version, package)
-        if found.state is State.PRESENT and (
-            self._removals.is_disputed(name, version) or await self._lacks_listed_flag(name, found)
-        ):
-            return ReleaseStatus(State.UNDETERMINED, None, package)
+        found = self._status(known or await self._files.facts.read(name, None), version)
+        if found.state is State.CONTRADICTED:
+            with suppress(HubError, TimeoutError):  # the list may be the outdated file
+                async with asyncio.timeout(self._upstream.settings.wait_s):
+                    await self._files.lists(REFRESH_AFTER)
+            found = await self.cached(name, version)
+        if found.state is State.PRESENT and self._files.removals.is_disputed(name, version):
+            return ReleaseStatus(State.UNDETERMINED, found.known)
         if found.state is State.UNDETERMINED and absent_at is not None:
             # Another member may have fetched the entry and recorded a removal just now.
             with suppress(ClusterError, TimeoutError):
                 async with asyncio.timeout(BARRIER_WAIT_S):
-                    await mirror.copies.store.barrier()
-            found = self.known(name, version, package)
+                    await self._files.index.store.barrier()
+            found = self._status(found.known, version)
             if found.state is State.UNDETERMINED:
-                return ReleaseStatus(State.ABSENT, absent_at, package)
-        return ReleaseStatus(found.state, found.as_of, package, found.release, stale)
+                return ReleaseStatus(State.ABSENT, found.known, absent_at)
+        return replace(found, stale=stale)
 
     async def _lookup_withheld(self, name: str, version: str) -> ReleaseStatus:
         """Use only the cache and the name list, so that the name is not sent.
@@ -153,93 +162,66 @@ class ReleaseStatuses:
         found = await self.cached(name, version)
         if found.state is State.REMOVED:
             return found
-        if found.package is None:
+        if found.known.entry is None:
             if (absent_at := await self._confirm_absence(name)) is not None:
-                return ReleaseStatus(State.ABSENT, absent_at)
-            if name not in (await self._mirror.names.cached_names() or ()):
+                return ReleaseStatus(State.ABSENT, found.known, absent_at)
+            if name not in (await self._names.cached_names() or ()):
                 return found
         return replace(found, state=State.WITHHELD)
 
-    async def _lacks_listed_flag(self, name: str, cached: ReleaseStatus) -> bool:
-        """Whether the lists show an advisory or retirement that the release's entry lacks.
-
-        A revalidated entry can lack it too, if a proxy or CDN still serves the previous file.
-        """
-        files, release = self._mirror.verified, cached.release
-
-        def is_flagged(lists: SignedLists | None) -> bool:
-            with suppress(HubError):
-                if lists is not None and release is not None:
-                    return verification.lacks_listed_flag(release, lists.package(name))
-            return False
-
-        if not is_flagged(await files.cached_lists()):
-            return False
-        with suppress(HubError, TimeoutError):  # the flag may have been withdrawn since
-            async with asyncio.timeout(self._mirror.upstream.settings.wait_s):
-                return is_flagged(await files.lists(REFRESH_AFTER))
-        row = self._mirror.copies.get("versions")
-        if row is None or cached.as_of is None:
-            return False
-        # Offline, the copy that was validated later is the best evidence.
-        offline = self._mirror.upstream.settings.offline
-        return not offline or self._removals.validated_at(row) > cached.as_of
-
     async def _current_entry(
         self, name: str, version: str, checksum: str | None
-    ) -> tuple[CacheResult, wire.RegistryPackage]:
-        copy, package = await self._mirror.package(name)
-        release = next((each for each in package.releases if each.version == version), None)
+    ) -> tuple[CacheResult, KnownPackage]:
+        copy, known = await self.package(name)
+        release = known.releases.get(version)
         listed = release.outer_checksum if release else None
         contradicts = release is None or bool(checksum and listed and listed.hex() != checksum)
         # Downloads may use an expired entry while it is refreshed. A gate would miss advisories.
         if contradicts or copy.state == "stale":
-            return await self._mirror.package(name, newer_than=self._mirror.now() - REFRESH_AFTER)
-        return copy, package
+            return await self.package(name, newer_than=self._cache.now() - REFRESH_AFTER)
+        return copy, known
 
     async def _confirm_absence(self, name: str) -> datetime | None:
         """Return when the upstream confirmed that it has no such package, or None.
 
         A 403 or 404 for the package is no evidence: web filters and object stores send them too.
         """
-        mirror = self._mirror
         try:
-            copy, names = await mirror.verified.entries("names", mirror.now() - REFRESH_AFTER)
+            copy, names = await self._files.entries("names", self._cache.now() - REFRESH_AFTER)
             if copy.state != "stale":
-                return None if name in names else self._removals.validated_at(copy.row)
+                return None if name in names else self._cache.validated_at(copy.row)
         except NotFound:
             if await self.has_no_lists():
-                return mirror.now()
+                return self._cache.now()
         except (HubError, TimeoutError):
             pass
-        self._lists_failed_at = mirror.now()
+        self._lists_failed_at = self._cache.now()
         return None
 
     async def has_no_lists(self) -> bool:
         """Whether the upstream publishes no name list, as opposed to denying access to it."""
-        mirror = self._mirror
-        if mirror.verified.public_key == verification.hexpm_key() or mirror.copies.get("versions"):
+        if self._files.public_key == verification.hexpm_key() or self._files.index.get("versions"):
             return False
-        if self._probed is None or self._probed[0] <= mirror.now():
+        if self._probed is None or self._probed[0] <= self._cache.now():
             missing = False
             try:
                 # The cache of 404 responses does not retain the status.
-                await mirror.upstream.fetch(
+                await self._upstream.fetch(
                     "repo", "names", _discard, size_max=verification.RESOURCE_SIZE_MAX
                 )
             except HubError as error:
                 missing = isinstance(error, NotFound) and not isinstance(error, AccessDenied)
-            self._probed = (mirror.now() + PROBE_VALID, missing)
+            self._probed = (self._cache.now() + PROBE_VALID, missing)
         return self._probed[1]
 
     @property
     def last_error(self) -> str | None:
         """Describe a recent failure to confirm an absence. The circuit breaker ignores a 403."""
-        mirror, at = self._mirror, self._lists_failed_at
-        if at is None or mirror.now() - at > ERROR_SHOWN:
+        at = self._lists_failed_at
+        if at is None or self._cache.now() - at > ERROR_SHOWN:
             return None
-        row = mirror.copies.get("names")
-        if row is not None and mirror.mirrored.checked_at(row) > at:
+        row = self._files.index.get("names")
+        if row is not None and self._cache.checked_at(row) > at:
             return None
         return "the upstream refused a package and its name list; check web filters and credentials"
 

@@ -6,18 +6,16 @@ import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING
 from urllib.parse import urlencode
 
 import msgspec
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError
-from hexhub.mirror.upstream import Fetched
+from hexhub.mirror.private_names import PrivateNames
+from hexhub.mirror.signed_files import SignedFiles
+from hexhub.mirror.upstream import Fetched, Upstream
 from hexhub.mirror.verified_files import DOCUMENT_SIZE_MAX
-
-if TYPE_CHECKING:
-    from hexhub.mirror.mirror import Mirror
 
 CACHED_MAX = 200
 FRESH = timedelta(seconds=60)
@@ -33,20 +31,22 @@ class SearchResult:
 
 
 class UpstreamSearch:
-    def __init__(self, mirror: Mirror) -> None:
-        self._mirror = mirror
+    def __init__(self, upstream: Upstream, files: SignedFiles, names: PrivateNames) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._names = names
         self._cached: LRUCache[str, tuple[datetime, list[dict[str, object]]]] = LRUCache(CACHED_MAX)
 
     async def find(
         self, text: str, pages: Iterable[int] = (1,), per_page: int = 100, sort: object = None
     ) -> SearchResult:
         """Return the matches on these pages, without withheld names. Raises no upstream error."""
-        mirror, text = self._mirror, text.strip()
+        text = text.strip()
         if not text or len(text) > TEXT_LENGTH_MAX or not text.isprintable():
             return SearchResult()
-        if await mirror.names.leaks_private_name(text):
+        if await self._names.leaks_private_name(text):
             # Report an outage as any other search would, so that it does not reveal the name.
-            upstream = mirror.upstream
+            upstream = self._upstream
             down = upstream.settings.offline or upstream.circuits["api"].state != "closed"
             return SearchResult(unavailable=down)
         found: list[dict[str, object]] = []
@@ -56,14 +56,14 @@ class UpstreamSearch:
                 found += await self._page(urlencode(query | ({"sort": sort} if sort else {})))
         except (HubError, TimeoutError):
             return SearchResult(unavailable=True)
-        hidden = mirror.names.withheld_among(str(each["name"]) for each in found)
+        hidden = self._names.withheld_among(str(each["name"]) for each in found)
         return SearchResult([each for each in found if each["name"] not in hidden])
 
     async def _page(self, query: str) -> list[dict[str, object]]:
-        mirror, known = self._mirror, self._cached.get(query)
-        if known is None or known[0] <= mirror.now():
-            async with asyncio.timeout(mirror.upstream.settings.wait_s):
-                found = await mirror.upstream.fetch(
+        known = self._cached.get(query)
+        if known is None or known[0] <= self._files.cache.now():
+            async with asyncio.timeout(self._upstream.settings.wait_s):
+                found = await self._upstream.fetch(
                     "api",
                     f"packages?{query}",
                     self._decode,
@@ -71,11 +71,11 @@ class UpstreamSearch:
                     accept="application/json",
                 )
             named = [each for each in found or () if isinstance(each.get("name"), str)]
-            known = self._cached[query] = (mirror.now() + FRESH, named)
+            known = self._cached[query] = (self._files.cache.now() + FRESH, named)
         return known[1]
 
     async def _decode(self, fetched: Fetched) -> list[dict[str, object]]:
-        body = await self._mirror.verified.on_thread(fetched.read)
+        body = await self._files.on_thread(fetched.read)
         try:
             return msgspec.json.decode(body, type=list[dict[str, object]])
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):

@@ -5,6 +5,8 @@ The lists are split on the mirror's thread. An entry is decoded only when it is 
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -44,9 +46,9 @@ class SignedLists:
             return None
         try:
             (named,) = wire.decode_names(wire.join([self.names[name]], PUBLIC)).packages
-            (entry,) = wire.decode_versions(wire.join([self.versions[name]], PUBLIC)).packages
         except Malformed as error:
             raise BadUpstreamResponse(str(error)) from None
+        entry = versions_entry(self.versions, name)
         numbered = dict(enumerate(entry.versions))
         return ListedPackage(
             frozenset(entry.versions),
@@ -54,3 +56,26 @@ class SignedLists:
             frozenset(numbered[index] for index in entry.with_advisories if index in numbered),
             named.updated_at,
         )
+
+
+def versions_entry(versions: ListEntries, name: str) -> wire.VersionsEntry:
+    """Decode a package's entry, which is empty if it is unlisted. Raises BadUpstreamResponse."""
+    if (encoded := versions.get(name)) is None:
+        return wire.VersionsEntry(name)
+    try:
+        return wire.decode_versions(wire.join([encoded], PUBLIC)).packages[0]
+    except Malformed as error:
+        raise BadUpstreamResponse(str(error)) from None
+
+
+def omitted_versions(
+    old: ListEntries, new: ListEntries, names: Iterable[str]
+) -> dict[str, set[str]]:
+    """Return the versions of these packages that `old` has and `new` lacks."""
+    found = {}
+    for name in names:
+        with suppress(BadUpstreamResponse):  # one malformed entry must not reject the list
+            before = set(versions_entry(old, name).versions)
+            if before and (omitted := before - set(versions_entry(new, name).versions)):
+                found[name] = omitted
+    return found

@@ -119,7 +119,11 @@ def verify_archive(body: bytes) -> None:
 
 
 class RolledBack(BadUpstreamResponse):
-    """A possible replay of an old registry entry. An upstream removal looks the same."""
+    """A possible replay of an old registry file. An upstream removal looks the same."""
+
+
+class Unretired(RolledBack):
+    """The only sign of a replay is a retirement in the lists, which may be the outdated files."""
 
 
 def refuse_rollback(
@@ -190,7 +194,7 @@ def explains_omissions(
 
 
 def refuse_list_rollback(old: dict[str, bytes], new: dict[str, bytes], *, dated: bool) -> None:
-    """Raise BadUpstreamResponse if `new` is a replay of an older `names` or `versions`.
+    """Raise RolledBack if `new` may be a replay of an older `names` or `versions`.
 
     `names` is `dated`: no timestamp may decrease, and missing entries then count as removals.
     `versions` has no timestamps, so a new or longer entry shows that the list is newer. Without
@@ -201,14 +205,12 @@ def refuse_list_rollback(old: dict[str, bytes], new: dict[str, bytes], *, dated:
         before, after = (_dates(of, changed) for of in (old, new))
         back = next((name for name in changed if after[name] < before[name]), None)
         if back is not None:
-            raise BadUpstreamResponse(f"the registry was rolled back: {back} has an older date")
+            raise RolledBack(f"the registry was rolled back: {back} has an older date")
         return
     if new.keys() - old.keys() or any(len(new[name]) > len(old[name]) for name in changed):
         return
     if len(old.keys() - new.keys()) + len(changed) > GONE_MAX:
-        raise BadUpstreamResponse(
-            "the registry was rolled back: entries are missing and none is newer"
-        )
+        raise RolledBack("the registry was rolled back: entries are missing and none is newer")
 
 
 def _dates(entries: dict[str, bytes], names: list[str]) -> dict[str, float]:

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 from cachetools import LRUCache
 
 from hexhub.derived.active_rules import ActiveRules
+from hexhub.derived.blocked_memo import BlockedMemo, next_expiry
 from hexhub.derived.single_flight import SingleFlight
-from hexhub.domain.catalog import registry
-from hexhub.domain.rules.release_rules import RuleSet
+from hexhub.domain.catalog import hosted_verdicts, registry
+from hexhub.domain.rules.release_rules import ALLOWED, Blocked, RuleSet, Verdict
 from hexhub.errors import NotFound
 from hexhub.formats import registry as wire
-from hexhub.repositories import SignedResource, blocked_releases, signing
-from hexhub.repositories.blocked_releases import Blocked, BlockedMemo
+from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
@@ -87,43 +87,36 @@ class FilteredRepositories:
 
     def is_blocked(self, repository: str, name: str, version: str) -> bool:
         """Whether `packages/NAME` omits a release. The package's other releases are not read."""
-        rules = self.rules.for_repository(repository)
-        if repository == PUBLIC or not rules.rules:
-            return False
-        return version in self._evaluate(repository, name, rules, version)
-
-    def _evaluate(
-        self, repository: str, name: str, rules: RuleSet, only: str | None = None
-    ) -> Blocked:
-        with self._store.view() as view:
-            found = registry.package_with_licenses(view, repository, name, only)
-        return blocked_releases.evaluate(found, rules, self.rules.now()) if found else {}
+        return self._verdict(repository, name, version).refused
 
     def require_unblocked(self, release: Release) -> None:
-        """Raise RefusedByRule for a release of an organization that a rule blocks."""
-        if release.repository == PUBLIC:
-            return
-        rules = self.rules.for_repository(release.repository)
-        package = None
-        if rules.needs_facts:
-            with self._store.view() as view:
-                package = registry.package_with_licenses(
-                    view, release.repository, release.package, release.version
-                )
-        self.rules.require_unblocked(release.repository, release.package, release.version, package)
+        """Raise RefusedByRule for a hosted release that a rule blocks."""
+        name, version = release.package, release.version
+        self.rules.enforce(name, version, self._verdict(release.repository, name, version))
+
+    def _verdict(self, repository: str, name: str, version: str) -> Verdict:
+        rules, now = self.rules.for_repository(repository), self.rules.now()
+        if repository == PUBLIC or not rules.rules:
+            return ALLOWED
+        with self._store.view() as view:
+            return hosted_verdicts.of_release(view, rules, repository, name, version, now)
+
+    def _evaluate(self, repository: str, name: str, rules: RuleSet) -> Blocked:
+        with self._store.view() as view:
+            found = registry.package(view, repository, name, dependencies=False)
+            return hosted_verdicts.of_package(view, rules, found, self.rules.now()) if found else {}
 
     def _make(
         self, repository: str, path: str, rules: RuleSet, source: tuple[object, ...]
     ) -> Signed:
         with self._store.view() as view:
             if path.startswith("packages/"):
-                found = registry.package_with_licenses(
-                    view, repository, path.removeprefix("packages/")
-                )
+                found = registry.package(view, repository, path.removeprefix("packages/"))
                 if found is None:
                     raise NotFound
-                left = signing.remove_blocked(found, rules, self.rules.now())
-                payload, until = wire.encode_package(left.package), left.until
+                blocked = hosted_verdicts.of_package(view, rules, found, self.rules.now())
+                payload = wire.encode_package(signing.remove_blocked(found, blocked))
+                until = next_expiry(blocked)
             else:
                 payload, until = self._list(view, repository, path, rules)
         return Signed(source, until, signing.sign(payload, self._key.private))
@@ -136,10 +129,10 @@ class FilteredRepositories:
         chunks: list[bytes] = []
         untils: list[datetime] = []
         for row in view.scan(Package, repository):
-            found = registry.package_with_licenses(view, repository, row.name)
+            found = registry.package(view, repository, row.name, dependencies=False)
             if found is None:
                 continue
-            blocked = blocked_releases.evaluate(found, rules, now)
+            blocked = hosted_verdicts.of_package(view, rules, found, now)
             untils += [each.until for each in blocked.values() if each.until]
             free = {release.version for release in found.releases} - blocked.keys()
             if free:

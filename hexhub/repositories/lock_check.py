@@ -10,12 +10,12 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from hexhub.derived import time_slices
 from hexhub.derived.active_rules import ActiveRules
-from hexhub.domain.catalog import advisories, registry
+from hexhub.domain.catalog import advisories, hosted_verdicts, registry
 from hexhub.domain.projects import accepted_advisories, lock_findings
 from hexhub.domain.projects.lock_findings import (
     NO_UPSTREAM,
@@ -24,13 +24,13 @@ from hexhub.domain.projects.lock_findings import (
     CheckedRelease,
     Finding,
 )
-from hexhub.domain.rules import license_rules
+from hexhub.domain.rules import release_rules
+from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.domain.rules.release_rules import RuleSet
+from hexhub.domain.rules.release_rules import ALLOWED, Blocked, Verdict
 from hexhub.errors import HubError
 from hexhub.formats.lockfile import LockedRelease
 from hexhub.formats.registry_values import RegistryPackage, RegistryRelease
-from hexhub.mirror.release_status import State
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
 from hexhub.timings import Timings
 
@@ -38,11 +38,12 @@ if TYPE_CHECKING:
     from cluster import Store, View
     from hexhub.mirror.mirror import Mirror
     from hexhub.mirror.named_upstreams import NamedUpstreams
+    from hexhub.mirror.release_status import ReleaseStatus
 
 CONCURRENCY = 16
 UPGRADES_CACHED_MAX = 32
 CACHED_MAX = 3000
-NO_RULES = RuleSet(())
+UNCHECKED = (State.UNDETERMINED, State.CONTRADICTED)
 
 PackageKey = tuple[str, str]
 """Repository and package."""
@@ -64,6 +65,12 @@ class RegistryFacts:
     """Whether the upstream removed the release."""
     withheld: bool = False
     """Whether the upstream has the package, and this hub withholds it."""
+    contradicted: bool = False
+    flagged: RegistryPackage | None = None
+    """For an upstream release in any state: that release alone, with all of its known flags."""
+    verdict: Verdict = ALLOWED
+    blocked: Blocked = field(default_factory=dict)
+    """The blocked releases of an upstream package, if the locked one needs an update."""
 
 
 class LockCheck:
@@ -77,9 +84,7 @@ class LockCheck:
         self._rules = rules
         self._upstreams = upstreams
         self._cached: dict[LockedRelease, RegistryFacts] = {}
-        self._upgrades: dict[
-            tuple[PackageKey, RuleSet, frozenset[str]], lock_findings.Upgrades
-        ] = {}
+        self._upgrades: dict[tuple[PackageKey, frozenset[str]], lock_findings.Upgrades] = {}
 
     async def check(
         self,
@@ -99,7 +104,7 @@ class LockCheck:
             self._store, releases, lambda view, each: self._check(view, each, facts[each], accepted)
         )
         fixable = [
-            (index, each, self._rules_for(each.release, known))
+            (index, each)
             for index, each in enumerate(checked)
             if each.findings and (known := facts[each.release]).package is not None
             if not known.withheld
@@ -108,9 +113,9 @@ class LockCheck:
         def suggest_updates() -> None:
             locked = {(each.organization, each.name): each.version for each in releases}
             needed = _requirements(facts)
-            for index, each, rules in fixable:
+            for index, each in fixable:
                 known = facts[each.release]
-                checked[index] = self._with_update(each, known, rules, needed, locked, accepted)
+                checked[index] = self._with_update(each, known, needed, locked, accepted)
 
         if fixable:  # a package can have thousands of versions to consider
             await asyncio.to_thread(suggest_updates)
@@ -126,24 +131,18 @@ class LockCheck:
         not_checked = facts.not_checked
         if not_checked == OTHER_REPOSITORY:
             return CheckedRelease(locked, not_checked=not_checked)
-        rules = self._rules_for(locked, facts)
-        verdict = rules.evaluate(locked.name, locked.version, facts.package, self._rules.now())
-        blocked_by = verdict.rule.kind if verdict.refused and verdict.rule else None
-        if facts.package is not None and facts.release is not None:
+        # Evidence against a release applies even if its entry is missing or cannot be revalidated.
+        if facts.flagged is not None:
+            found = lock_findings.of_release(locked, facts.flagged, facts.flagged.releases[0])
+        elif facts.package is not None and facts.release is not None:
             found = lock_findings.of_release(locked, facts.package, facts.release)
-            if blocked_by == license_rules.KIND and facts.package.licenses is None:
-                not_checked = OUTAGE
-            elif verdict.refused:
-                found.append(lock_findings.of_verdict(verdict))
         else:
-            # An entry that cannot be revalidated still proves its findings.
-            listed = _find(facts.package, locked.version) if facts.package else None
-            if facts.package is not None and listed is not None:
-                found = lock_findings.of_release(locked, facts.package, listed)
-            else:
-                found = _stored_advisories(view, locked)
-            if blocked_by == "deny":
-                found.append(lock_findings.of_verdict(verdict))
+            found = _stored_advisories(view, locked)
+        # Without a release, the other rules block only because its data is missing.
+        verdict = facts.verdict
+        is_denied = verdict.rule is not None and verdict.rule.kind == "deny"
+        if verdict.refused and (is_denied or facts.release is not None):
+            found.append(lock_findings.of_verdict(verdict))
         found += lock_findings.of_commit(locked)
         if facts.withheld:
             found.append(lock_findings.WITHHELD)
@@ -157,6 +156,7 @@ class LockCheck:
             accepted=tuple((each, row) for each, row in pairs if row is not None),
             not_checked=not_checked,
             stale=facts.stale and not_checked is None,
+            contradicted=facts.contradicted,
         )
 
     def _absence(self, view: View, locked: LockedRelease, facts: RegistryFacts) -> Finding | None:
@@ -173,39 +173,30 @@ class LockCheck:
         text = "release not found" if facts.package else "package not found"
         return Finding("unknown", "medium", "missing", text)
 
-    def _rules_for(self, locked: LockedRelease, facts: RegistryFacts) -> RuleSet:
-        """The rules of the public repository apply only to upstream releases."""
-        if facts.own and locked.organization == PUBLIC:
-            return NO_RULES
-        return self._rules.for_repository(locked.organization)
-
     def _with_update(
         self,
         checked: CheckedRelease,
         facts: RegistryFacts,
-        rules: RuleSet,
         needed: Mapping[PackageKey, Mapping[str, Sequence[str]]],
         locked: Mapping[PackageKey, str],
         accepted: Mapping[str, AcceptedAdvisory],
     ) -> CheckedRelease:
         key = (checked.release.organization, checked.release.name)
         # All lock files of a pass share the evaluation of a hosted package's releases.
-        shared = (key, rules, frozenset(accepted))
+        shared = (key, frozenset(accepted))
         upgrades = self._upgrades.get(shared) if facts.own else None
         if upgrades is None:
-            package = facts.package
+            package, blocked = facts.package, facts.blocked
             if facts.own:
                 with self._store.view() as view:
-                    package = registry.package_with_licenses(view, *key)
+                    if (package := registry.package(view, *key)) is not None:
+                        rules, now = release_rules.for_repository(view, key[0]), self._rules.now()
+                        blocked = hosted_verdicts.of_package(view, rules, package, now)
             if package is None:
                 return checked
-            whole, now = replace(package, repository=key[0]), self._rules.now()
-
-            def is_blocked(release: RegistryRelease) -> bool:
-                alone = replace(whole, releases=(release,))  # rules search the list linearly
-                return rules.evaluate(key[1], release.version, alone, now).refused
-
-            upgrades = lock_findings.Upgrades(whole, is_blocked, accepted)
+            upgrades = lock_findings.Upgrades(
+                replace(package, repository=key[0]), lambda each: each.version in blocked, accepted
+            )
             if facts.own and len(self._upgrades) < UPGRADES_CACHED_MAX:
                 self._upgrades[shared] = upgrades
         clean, held_by = upgrades.clean_version(
@@ -247,7 +238,7 @@ class LockCheck:
         async def load(pending: Iterator[LockedRelease]) -> None:
             for each in pending:
                 with suppress(HubError, TimeoutError):
-                    found[each] = self._remember(each, await self._upstream(mirror, each))
+                    found[each] = self._remember(each, await _from_upstream(mirror, each))
                 await asyncio.sleep(0)
 
         # Cached entries first, so that a hanging upstream cannot use up their time.
@@ -261,11 +252,8 @@ class LockCheck:
         for each in remote:  # cached evidence also applies after a failure or the deadline
             if found[each].not_checked:
                 status = await mirror.releases.cached(each.name, each.version)
-                found[each] = RegistryFacts(
-                    self._with_stored_advisories(status.package) if status.package else None,
-                    not_checked=OUTAGE,
-                    removed=status.state is State.REMOVED,
-                )
+                facts = await _from_status(mirror, each, status, download=False)
+                found[each] = replace(facts, release=None, not_checked=OUTAGE)
                 await asyncio.sleep(0)
 
     def _remember(self, locked: LockedRelease, facts: RegistryFacts) -> RegistryFacts:
@@ -281,41 +269,53 @@ class LockCheck:
             return None
         with self._store.view() as view:
             hosted = view.get(Package, repository, name)
-            package = registry.package_with_licenses(view, repository, name, locked.version)
+            package = registry.package(view, repository, name, locked.version)
+            rules, now = self._rules.for_repository(repository), self._rules.now()
+            verdict = hosted_verdicts.of_release(view, rules, repository, name, locked.version, now)
         release = package.releases[0] if package else None
         is_ours = release is not None and not lock_findings.checksum_differs(locked, release)
         if mirror and hosted and hosted.clash == "exists" and not (is_ours or locked.commit):
             return None  # it may be a release of the package that this one displaced
         if hosted is not None or package is not None:
-            return RegistryFacts(package or RegistryPackage(name, repository), release, own=True)
+            package = package or RegistryPackage(name, repository)
+            return RegistryFacts(package, release, own=True, verdict=verdict)
         if repository != PUBLIC:
-            return RegistryFacts(own=True)
-        return RegistryFacts(not_checked=NO_UPSTREAM) if public is None else None
-
-    def _with_stored_advisories(self, package: RegistryPackage) -> RegistryPackage:
-        with self._store.view() as view:
-            return advisories.with_local_advisories(view, package)
-
-    async def _upstream(self, mirror: Mirror, locked: LockedRelease) -> RegistryFacts:
-        status = await mirror.releases.lookup(locked.name, locked.version, locked.checksum)
-        package, release, withheld = status.package, None, status.state is State.WITHHELD
-        if package is not None:
-            if not withheld and mirror.rules.needs_licenses(locked.name, locked.version):
-                package = await mirror.licenses.attach(package, locked.version)
-            package = self._with_stored_advisories(package)
-            release = _find(package, locked.version) if status.state is State.PRESENT else None
-        return RegistryFacts(
-            package,
-            release,
-            not_checked=OUTAGE if status.state is State.UNDETERMINED else None,
-            stale=status.stale,
-            withheld=withheld,
-            removed=status.state is State.REMOVED,
-        )
+            return RegistryFacts(own=True, verdict=verdict)
+        return RegistryFacts(not_checked=NO_UPSTREAM, verdict=verdict) if public is None else None
 
 
-def _find(package: RegistryPackage, version: str) -> RegistryRelease | None:
-    return next((each for each in package.releases if each.version == version), None)
+async def _from_upstream(mirror: Mirror, locked: LockedRelease) -> RegistryFacts:
+    status = await mirror.releases.lookup(locked.name, locked.version, locked.checksum)
+    return await _from_status(mirror, locked, status, download=status.state is not State.WITHHELD)
+
+
+async def _from_status(
+    mirror: Mirror, locked: LockedRelease, status: ReleaseStatus, *, download: bool
+) -> RegistryFacts:
+    known, state, verdicts = status.known, status.state, mirror.verdicts
+    package = known.entry and verdicts.with_advisories(known.entry)
+    flagged = verdicts.with_advisories(known.flagged(locked.version))
+    found = await verdicts.of_release(known, locked.version, download=download)
+    has_findings = found.verdict.refused or lock_findings.of_release(
+        locked, flagged, flagged.releases[0]
+    )
+    blocked: Blocked = {}
+    if has_findings or state is not State.PRESENT:
+        blocked = (await verdicts.of_package(known, download=download)).blocked
+    is_present = state is State.PRESENT
+    is_unchecked = found.is_unchecked and is_present
+    return RegistryFacts(
+        package,
+        status.release if is_present else None,
+        not_checked=OUTAGE if is_unchecked or state in UNCHECKED else None,
+        stale=status.stale,
+        removed=state is State.REMOVED,
+        withheld=state is State.WITHHELD,
+        contradicted=state is State.CONTRADICTED,
+        flagged=flagged,
+        verdict=ALLOWED if is_unchecked else found.verdict,
+        blocked=blocked,
+    )
 
 
 def _stored_advisories(view: View, locked: LockedRelease) -> list[Finding]:

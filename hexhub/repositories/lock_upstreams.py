@@ -9,9 +9,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hexhub.domain.catalog import packages
+from hexhub.domain.rules.known_package import State
 from hexhub.errors import HubError
 from hexhub.formats.lockfile import LockedRelease
-from hexhub.mirror.release_status import REFRESH_AFTER, State
+from hexhub.mirror.release_status import REFRESH_AFTER
 from hexhub.schema import PUBLIC, Package
 
 if TYPE_CHECKING:
@@ -69,7 +70,7 @@ async def _select(
         status = await public.releases.lookup(name, version, locked.checksum)
         if status.release is not None and _matches(locked, status.release.outer_checksum):
             return PUBLIC
-        if status.state is State.UNDETERMINED and status.package is None:
+        if status.state is State.UNDETERMINED and status.known.entry is None:
             may_be_public = may_be_public or not await _is_unlisted(public, name)
         else:
             may_be_public = may_be_public or status.state is not State.ABSENT

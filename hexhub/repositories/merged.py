@@ -5,32 +5,32 @@ A package never mixes releases from both sources. Tarballs are unchanged, so loc
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
 from functools import partial
-from typing import TypeVar
 
 from cachetools import LRUCache
 
 from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.operations.upstreams import UPSTREAMS_MAX
-from hexhub.domain.rules import license_rules, package_sources
-from hexhub.domain.rules.release_rules import ALLOWED, Verdict
+from hexhub.domain.rules import package_sources
+from hexhub.domain.rules.known_package import KnownPackage
+from hexhub.domain.rules.release_rules import Blocked
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.mirror import offline
 from hexhub.mirror.file_cache import CacheResult
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.mirror import Mirror
-from hexhub.repositories import SignedResource, blocked_releases, signing
-from hexhub.repositories.blocked_releases import Blocked, BlockedMemo
+from hexhub.repositories import SignedResource, signing
+from hexhub.repositories.blocked_releases import (
+    DEPENDENCY_NOT_CACHED,
+    LICENSE_UNAVAILABLE,
+    NOT_CACHED,
+)
 from hexhub.repositories.hosted import OFF_LOOP_RELEASES, HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC
-
-T = TypeVar("T")
 
 MEMO_MAX = 5000
 
@@ -53,144 +53,61 @@ class MergedRepository:
         self._key = key
         self._memo = SignedMemo[str](MEMO_MAX)
         self._signing = SingleFlight[Signed]()
-        self._blocked = BlockedMemo()
 
     async def package(self, name: str) -> MergedFile:
         """Return an upstream package, filtered and re-signed. Raises NotFound, RefusedByRule."""
-        copy, package = await self._mirror.package(name, trust_lists=True)
-        path = f"packages/{name}"
-        now = self._mirror.now()
-        if self._mirror.rules.asks_for_licenses:
-            package = await self._mirror.licenses.require(package)
-        offered = await self._mirror.offline.installable(name)
-        source = (
-            copy.row.checksum,
-            copy.row.retained,
-            offered,
-            self._mirror.active_rules.changes,
-            package.licenses,
-            self._key.public.fingerprint,
-        )
-        made = self._memo.get(path, source, now)
+        mirror = self._mirror
+        copy, known = await mirror.releases.package(name, trust_lists=True)
+        verdicts = await mirror.verdicts.of_package(known)
+        if verdicts.error is not None:
+            raise verdicts.error
+        offered = await mirror.offline.installable(name)
+        source = (known.revision, tuple(verdicts.blocked), offered, self._key.public.fingerprint)
+        made = self._memo.get(copy.row.path, source, mirror.now())
         if made is None:
-            made = await self._signing.run(
-                (path, source), lambda: self._sign(copy, package, offered, source, now)
-            )
+            sign = partial(self._sign, copy, known, verdicts.blocked, offered, source)
+            made = await self._signing.run((copy.row.path, source), sign)
         return MergedFile(made.resource, copy if offered is None else offline.short_lived(copy))
 
     async def _sign(
         self,
         copy: CacheResult,
-        package: wire.RegistryPackage,
+        known: KnownPackage,
+        blocked: Blocked,
         offered: frozenset[str] | None,
         source: tuple[object, ...],
-        now: datetime,
     ) -> Signed:
-        rules = self._mirror.rules
-
-        def remove_blocked() -> signing.Filtered:
-            facts = self._mirror.active_rules.with_advisories(self._name, rules, package)
-            return signing.remove_blocked(package, rules, now, facts)
-
-        left = await self._run(package, remove_blocked)
-        releases = [
-            one for one in left.package.releases if offered is None or one.version in offered
-        ]
-        if len(releases) == len(package.releases) and copy.row.retained is None:
+        files, package = self._mirror.verified, known.entry
+        assert package is not None
+        left = signing.remove_blocked(package, blocked).releases
+        releases = tuple(each for each in left if offered is None or each.version in offered)
+        if len(releases) == len(package.releases) and not known.is_amended:
             # Reuse the upstream's payload to preserve unknown fields.
-            payload = await self._mirror.verified.payload(copy.row)
+            payload = await files.payload(copy.row)
         else:
-            filtered = replace(package, releases=tuple(releases))
-            payload = await self._run(filtered, partial(wire.encode_package, filtered))
-        signed = Signed(source, left.until, signing.sign(payload, self._key.private))
+            encode = partial(wire.encode_package, replace(package, releases=releases))
+            is_large = len(releases) > OFF_LOOP_RELEASES
+            payload = await files.on_thread(encode) if is_large else encode()
+        signed = Signed(source, None, signing.sign(payload, self._key.private))
         return self._memo.put(copy.row.path, signed)
 
-    async def _run(self, package: wire.RegistryPackage, work: Callable[[], T]) -> T:
-        """Run work that grows with a package's releases, off the event loop if there are many."""
-        large = len(package.releases) > OFF_LOOP_RELEASES
-        return await self._mirror.verified.on_thread(work) if large else work()
-
-    async def blocked(self, package: wire.RegistryPackage) -> Blocked:
+    async def blocked(self, known: KnownPackage) -> Blocked:
         """Return the releases of an upstream entry that `package` omits, with their reasons."""
         mirror = self._mirror
-        if not mirror.rules.rules and not mirror.upstream.settings.offline:
-            return {}
-        unchecked = False
-        if mirror.rules.asks_for_licenses:
-            try:
-                package = await mirror.licenses.require(package)
-            except HubError:
-                # Clients get the upstream's error, not a 403, and can download cached tarballs.
-                package = await mirror.licenses.attach_cached(package)
-                unchecked = package.licenses is None
-        offered = await mirror.offline.installable(package.name)
-        source = (package, offered, unchecked, mirror.active_rules.changes)
-        build = partial(self._evaluate, package, offered, unchecked=unchecked)
-        return await self._blocked.get(package.name, source, mirror.now(), build)
-
-    async def cached_blocked(self, name: str) -> tuple[Sequence[str], Blocked]:
-        """Return a package's versions and those that rules block, without an upstream request.
-
-        Both are empty if the cache does not have enough data to decide.
-        """
-        mirror = self._mirror
-        package = await mirror.releases.cached_entry(name) if mirror.rules.rules else None
-        if package is not None and mirror.rules.asks_for_licenses:
-            package = await mirror.licenses.attach_cached(package)
-            package = package if package.licenses is not None else None
-        if package is None:
-            return [], {}
-        source, build = (
-            (package, mirror.active_rules.changes),
-            partial(self._evaluate, package, None),
-        )
-        blocked = await self._blocked.get((name, "cached"), source, mirror.now(), build)
-        return [each.version for each in reversed(package.releases)], blocked
-
-    async def _evaluate(
-        self,
-        package: wire.RegistryPackage,
-        offered: frozenset[str] | None,
-        *,
-        unchecked: bool = False,
-    ) -> Blocked:
-        """Evaluate every release. `unchecked` means that the licenses could not be fetched."""
-        mirror = self._mirror
-        rules, now = mirror.rules, mirror.now()
-
-        def evaluate() -> dict[str, Verdict]:
-            facts = mirror.active_rules.with_advisories(self._name, rules, package)
-            found = blocked_releases.evaluate(package, rules, now, facts)
-            for version, verdict in found.items():
-                if unchecked and verdict.rule and verdict.rule.kind == license_rules.KIND:
-                    found[version] = blocked_releases.LICENSE_UNAVAILABLE
-            return found
-
-        blocked = await self._run(package, evaluate)
+        verdicts = await mirror.verdicts.of_package(known)
+        offered = await mirror.offline.installable(known.name)
+        # Clients get the upstream's error for an unchecked license, not a 403.
+        blocked = {**verdicts.blocked, **dict.fromkeys(verdicts.unchecked, LICENSE_UNAVAILABLE)}
         if offered is None:
             return blocked
-        cached = mirror.copies.tarballs(package.name)
-        for version in {each.version for each in package.releases} - offered:
+        cached = mirror.copies.tarballs(known.name)
+        for version in known.releases.keys() - offered:
             if version in cached:
-                blocked.setdefault(version, blocked_releases.DEPENDENCY_NOT_CACHED)
+                blocked.setdefault(version, DEPENDENCY_NOT_CACHED)
             elif version not in blocked or blocked[version].until:
                 # The end of a cooldown would not make this release installable.
-                blocked[version] = blocked_releases.NOT_CACHED
+                blocked[version] = NOT_CACHED
         return blocked
-
-    async def cached_verdict(self, name: str, version: str) -> Verdict:
-        """Evaluate the rules for one release from cached files, without an upstream request."""
-        mirror = self._mirror
-        package = await mirror.releases.cached_entry(name)
-        if package is None and mirror.rules.needs_facts:
-            return ALLOWED  # a download would fetch the entry first, so the result is unknown
-        if package is not None:
-            if mirror.rules.needs_licenses(name, version):
-                package = await mirror.licenses.attach_cached(package)
-            alone = tuple(each for each in package.releases if each.version == version)
-            package = replace(package, releases=alone)
-            package = mirror.active_rules.with_advisories(self._name, mirror.rules, package)
-        return mirror.rules.evaluate(name, version, package, mirror.now())
 
     async def list(self, path: str) -> MergedFile:
         """Return merged `names` or `versions`; only hosted packages if the mirror has no list."""

@@ -6,7 +6,6 @@ Package metadata, here and in the upstream's API, has only those of the newest r
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 from cachetools import LRUCache
@@ -27,16 +26,8 @@ _by_checksum: LRUCache[bytes, tuple[str, ...]] = LRUCache(CACHED_MAX)
 
 async def of_tarball(storage: Storage, checksum: bytes) -> tuple[str, ...]:
     """The licenses that a stored tarball declares. Raises the storage's errors."""
-
-    async def read() -> bytes:
-        return await (await storage.open(checksum)).read()
-
-    return await _cached(checksum, read)
-
-
-async def _cached(checksum: bytes, read: Callable[[], Awaitable[bytes]]) -> tuple[str, ...]:
     if (licenses := _by_checksum.get(checksum)) is None:
-        data = await read()
+        data = await (await storage.open(checksum)).read()
         declared = await asyncio.to_thread(licenses_in_tarball, data)
         licenses = _by_checksum[checksum] = declared or ()
     return licenses
@@ -47,7 +38,7 @@ async def of_upstream(mirror: Mirror, package: RegistryPackage, version: str) ->
     try:
         row = mirror.copies.get(f"tarballs/{package.name}-{version}.tar")
         row = row or (await mirror.tarball(package.name, version)).row
-        return await _cached(row.checksum, lambda: mirror.verified.read(row))
+        return await mirror.licenses.read(row) or ()
     except HubError:
         if package.releases[-1].version != version or not is_stable(version):
             return ()

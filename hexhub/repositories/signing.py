@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from cachetools import LRUCache
 
-from hexhub.domain.rules.release_rules import RuleSet
+from hexhub.domain.rules.release_rules import Blocked
 from hexhub.errors import RefusedByRule
 from hexhub.formats import registry as wire
 from hexhub.formats.rule_names import display_name
-from hexhub.repositories import SignedResource, blocked_releases
+from hexhub.repositories import SignedResource
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
@@ -50,25 +50,8 @@ class SignedMemo(Generic[K]):
         return signed
 
 
-@dataclass(frozen=True, slots=True)
-class Filtered:
-    """A package without blocked releases, and when time unblocks the next one; None: never."""
-
-    package: wire.RegistryPackage
-    until: datetime | None
-
-
-def remove_blocked(
-    package: wire.RegistryPackage,
-    rules: RuleSet,
-    now: datetime,
-    facts: wire.RegistryPackage | None = None,
-) -> Filtered:
-    """Remove blocked releases. Rules are evaluated against `facts` if given, else `package`.
-
-    Raises RefusedByRule when no release is left.
-    """
-    blocked = blocked_releases.evaluate(package, rules, now, facts)
+def remove_blocked(package: wire.RegistryPackage, blocked: Blocked) -> wire.RegistryPackage:
+    """Remove blocked releases. Raises RefusedByRule when no release is left."""
     left = tuple(release for release in package.releases if release.version not in blocked)
     refused = list(blocked.values())
     if refused and not left:
@@ -77,7 +60,7 @@ def remove_blocked(
             f"every release of {package.name} is blocked, the newest by the rule "
             f"'{display_name(rule.id) if rule else '?'}': {refused[-1].why}"
         )
-    return Filtered(replace(package, releases=left), blocked_releases.next_expiry(blocked))
+    return replace(package, releases=left)
 
 
 def sign(payload: bytes, key: RSAPrivateKey) -> SignedResource:

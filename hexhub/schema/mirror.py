@@ -11,7 +11,7 @@ from hexhub.schema.base import Value, schema
 
 
 class RetainedFlags(Value, kw_only=True):
-    """The advisories and security retirements that a package's registry entry stopped listing.
+    """The flags that a package's registry entry stopped listing, in the format that 0.4.0 reads.
 
     `entry` is a zlib-compressed registry payload. It applies until the upstream confirms the
     registry entry at or after `until`.
@@ -28,11 +28,10 @@ class CachedFile(Record, kw_only=True):
     `path` is relative to the upstream repository, or starts with `installs/` or `api/`. In the
     table, it starts with `~UPSTREAM/` for any upstream except `hexpm`.
     `fetched_at` is when this content was downloaded. For a tarball, `removed_at` is when its
-    release disappeared from the upstream registry. For a package, `confirmed_at` is when the
-    upstream confirmed this content after its releases could no longer be replaced.
+    release disappeared from the upstream registry.
     For an imported file, `validated_at` is when the exporting hub last validated it, by that hub's
-    clock. `flags` is a copy of a package's advisories and security retirements in the format of
-    `RetainedFlags.entry`, so that the next entry can be compared while storage is unavailable.
+    clock. Only earlier releases write a package's `confirmed_at`, a later validation of this
+    content, and `flags`, its own flags in the format of `RetainedFlags.entry`.
     """
 
     path: str
@@ -70,6 +69,61 @@ class UpstreamRemoval(Record, kw_only=True):
     confirmed_at: datetime
     checksum: bytes | None = None
     listed_at: datetime | None = None
+
+
+class ReleaseFlag(Value, kw_only=True):
+    """An advisory or, without an `id`, a security retirement.
+
+    `seen_at` is the latest validation of a registry entry that had it, and `dropped_at` the first
+    later one of an entry that listed the release without it.
+    """
+
+    id: str | None = None
+    text: str = ""
+    html_url: str = ""
+    api_url: str = ""
+    severity: int | None = None
+    cvss_score: float | None = None
+    aliases: tuple[str, ...] = ()
+    seen_at: datetime
+    dropped_at: datetime | None = None
+
+
+class ReleaseListing(Value, kw_only=True):
+    """A release in a `versions` list that was first downloaded at `since`, and validated `at`."""
+
+    listed: bool = True
+    retired: bool = False
+    has_advisories: bool = False
+    since: datetime
+    at: datetime
+
+
+class ReleaseLicenses(Value, kw_only=True):
+    """The licenses that the tarball with this checksum declares."""
+
+    checksum: bytes
+    declared: tuple[str, ...]
+    read_at: datetime
+
+
+@schema.table("release_facts", key=("upstream", "package", "version"))
+class ReleaseFacts(Record, kw_only=True):
+    """The evidence about an upstream release that must outlast the cached files.
+
+    `entry_at` is the latest validation of a registry entry that listed the release. An administrator
+    accepted the withdrawal of any flag that was last seen at or before `accepted_at`. A removal has
+    its own table, which earlier releases read.
+    """
+
+    upstream: str
+    package: str
+    version: str
+    entry_at: datetime | None = None
+    flags: tuple[ReleaseFlag, ...] = ()
+    listing: ReleaseListing | None = None
+    licenses: ReleaseLicenses | None = None
+    accepted_at: datetime | None = None
 
 
 @schema.table("upstreams", key=("name",))

@@ -97,6 +97,8 @@ class Release(Record, kw_only=True):
     """The last replaced tarballs and docs, which a removal erases. These are not references."""
     backport_licenses: tuple[str, ...] | None = None
     """The licenses of a backport that declared other licenses than its package."""
+    licenses: tuple[str, ...] | None = None
+    """The licenses that this release declares; None if it was published before 0.5.0."""
     replaced_at: datetime | None = None
     """When another tarball last replaced this version's."""
     created_at: datetime

@@ -9,7 +9,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.derived import invalidation
 from hexhub.derived.change_counters import UPSTREAM_LISTS, Stamp
-from hexhub.errors import NotFound, RefusedByRule
+from hexhub.errors import NotFound, NotLicensed, RefusedByRule
 from hexhub.formats import resource_path
 from hexhub.http import blobs, responses
 from hexhub.http.call import Call
@@ -204,10 +204,10 @@ async def _serve_blob(call: Call, copy: CacheResult, scope: str, age: str) -> St
 
 @contextmanager
 def report_refusals(call: Call) -> Iterator[None]:
-    """Report a refusal by a release rule to the client in `x-hex-message`."""
+    """Report a refusal by a release rule or a vendor to the client in `x-hex-message`."""
     try:
         yield
-    except RefusedByRule as error:
+    except (RefusedByRule, NotLicensed) as error:
         call.message = responses.quoted_message(str(error))
         raise
 

@@ -28,6 +28,7 @@ from hexhub.schema import (
     ProjectFindings,
     ProjectLock,
     Release,
+    ReleaseFacts,
     Rule,
     UpstreamRemoval,
 )
@@ -45,7 +46,9 @@ SETTLE_S = 2.0
 REMEMBER_S = 600.0
 HOURLY_S = 3600.0
 BATCH_SIZE = 20
-CONCERN = frozenset({AcceptedAdvisory, Advisory, Release, Rule, CachedFile, UpstreamRemoval})
+CONCERN = frozenset(
+    {AcceptedAdvisory, Advisory, Release, Rule, CachedFile, ReleaseFacts, UpstreamRemoval}
+)
 ENTRY = "packages/"
 """Path prefix of registry entries in the mirror cache."""
 CHECK_EVERY = timedelta(days=1)
@@ -240,7 +243,7 @@ def _affected_versions(
     locked: Callable[[str, str], Iterable[str]],
 ) -> Iterator[tuple[str, str, str]]:
     """Yield (repository, package, version) for a changed release, removal, entry or advisory."""
-    if record in (Release, UpstreamRemoval):
+    if record in (Release, ReleaseFacts, UpstreamRemoval):
         yield key[0], key[1], key[2]
     elif record is CachedFile:
         upstream, path = cached_files.split_key(key[0])

@@ -350,6 +350,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.CachedFile: (Accumulates("a file that the mirror caches, unless it has a quota"),),
     s.CachedFileUse: (AtMost(1, per=s.CachedFile), ChildOf(s.CachedFile, ("path",))),
     s.UpstreamRemoval: (Accumulates("a release that an upstream removes"),),
+    s.ReleaseFacts: (Accumulates("a used upstream release with an advisory or a checked license"),),
     s.AllowedSource: (AtMost(sources.SOURCES_MAX),),
     s.SourceFile: (Accumulates("a file from an allowed source"),),
     s.SourceRepository: (Accumulates("a Git repository from an allowed source"),),

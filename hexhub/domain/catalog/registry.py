@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from cluster import View
 from hexhub.domain.catalog import advisories, packages
 from hexhub.formats import registry as wire, version
@@ -40,15 +38,6 @@ def package(
         ),
         advisories=tuple(advisories.registry_entry(row) for row, _ in relevant),
     )
-
-
-def package_with_licenses(
-    view: View, repository: str, name: str, only: str | None = None, *, dependencies: bool = True
-) -> wire.RegistryPackage | None:
-    """Build a package's registry resource with its licenses, for rule evaluation."""
-    found = package(view, repository, name, only, dependencies=dependencies)
-    row = view.get(Package, repository, name)
-    return found and replace(found, licenses=row.meta.licenses if row else None)
 
 
 def relevant_advisories(
@@ -102,7 +91,7 @@ def _release(
         else None,
         advisory_indexes=advisory_indexes,
         published_at=release.content_date,
-        backport_licenses=release.backport_licenses,
+        licenses=release.backport_licenses if release.licenses is None else release.licenses,
     )
 
 

@@ -9,16 +9,14 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 
 from cluster import View
-from hexhub.domain.catalog import registry
+from hexhub.domain.catalog import hosted_verdicts, registry
 from hexhub.domain.rules import release_rules
-from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import Malformed
 from hexhub.formats.version import Condition, Requirement, SortKey, Version
-from hexhub.schema import PUBLIC
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,21 +117,20 @@ def satisfies(requirement: str, version: str) -> bool:
 
 def for_package(view: View, repository: str, name: str, now: datetime) -> Resolver:
     """Build the resolver of a package published on this hub. An unknown package has no versions."""
-    package = registry.package_with_licenses(view, repository, name, dependencies=False)
+    package = registry.package(view, repository, name, dependencies=False)
     if package is None:
         return Resolver(())
-    # The public repository's rules apply to upstream releases only.
-    rules = RuleSet(()) if repository == PUBLIC else release_rules.for_repository(view, repository)
-
-    def candidates() -> Iterator[Candidate]:
-        for release in package.releases:
-            # A rule searches the package for the release, which would make this loop quadratic.
-            alone = replace(package, releases=(release,)) if rules.needs_facts else None
-            blocked = rules.evaluate(name, release.version, alone, now).refused
-            retired = release.retired is not None
-            yield Candidate(release.version, retired, blocked, bool(release.advisory_indexes))
-
-    return Resolver(candidates())
+    rules = release_rules.for_repository(view, repository)
+    blocked = hosted_verdicts.of_package(view, rules, package, now)
+    return Resolver(
+        Candidate(
+            each.version,
+            each.retired is not None,
+            each.version in blocked,
+            bool(each.advisory_indexes),
+        )
+        for each in package.releases
+    )
 
 
 def _parse(candidates: Iterable[Candidate]) -> Iterator[_Entry]:

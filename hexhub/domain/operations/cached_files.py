@@ -12,7 +12,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.formats import resource_path
 from hexhub.formats.version import Version
-from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, NamedUpstream, UpstreamRemoval
+from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, NamedUpstream
 
 DOCS = "docs/"
 EVICTABLE = ("tarballs/", "docs/", "builds/")
@@ -105,14 +105,14 @@ def is_outdated(row: CachedFile, current: CachedFile | None, replaces: bytes | N
     return current.fetched_at > row.fetched_at
 
 
-def _exists(view: View, upstream: str) -> bool:
-    """A node may finish a download after the upstream's removal has deleted its rows."""
+def upstream_exists(view: View, upstream: str) -> bool:
+    """Whether rows may be written. A node may finish a download after an upstream's removal."""
     return upstream == PUBLIC or view.get(NamedUpstream, upstream) is not None
 
 
 def write(tx: Transaction, upstream: str, changes: Mapping[str, RowChange]) -> None:
     """Apply changes by path, except outdated ones. A deletion includes the access time."""
-    if not _exists(tx, upstream):
+    if not upstream_exists(tx, upstream):
         return
     for path, change in changes.items():
         key = row_key(upstream, path)
@@ -133,23 +133,6 @@ def record_uses(tx: Transaction, uses: Iterable[CachedFileUse]) -> None:
     for use in uses:
         if tx.get(CachedFile, use.path) is not None:
             tx.put(use)
-
-
-def merge_removals(old: UpstreamRemoval | None, new: UpstreamRemoval) -> UpstreamRemoval:
-    """Combine two records of one removal. The result does not depend on their order."""
-    if old is None:
-        return new
-    newer = old.listed_at is None or (new.listed_at is not None and new.listed_at > old.listed_at)
-    confirmed_at = max(old.confirmed_at, new.confirmed_at)
-    return msgspec.structs.replace(new if newer else old, confirmed_at=confirmed_at)
-
-
-def record_removals(tx: Transaction, rows: Iterable[UpstreamRemoval]) -> None:
-    """Store upstream removals, merged with the existing records."""
-    for row in rows:
-        old = tx.get(UpstreamRemoval, row.upstream, row.package, row.version)
-        if (merged := merge_removals(old, row)) != old and _exists(tx, row.upstream):
-            tx.put(merged)
 
 
 def to_evict(copies: Iterable[tuple[CachedFile, datetime]], size_max: int) -> list[CachedFile]:

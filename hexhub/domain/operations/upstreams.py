@@ -21,6 +21,7 @@ from hexhub.schema import (
     CachedFileUse,
     NamedUpstream,
     Organization,
+    ReleaseFacts,
     UpstreamRemoval,
 )
 
@@ -230,4 +231,6 @@ class RemoveUpstream(batches.Operation, frozen=True, kw_only=True):
             batch.done += 1
         for removal in batch.take(tx.scan(UpstreamRemoval, self.name)):
             tx.delete(removal)
+        for facts in batch.take(tx.scan(ReleaseFacts, self.name)):
+            tx.delete(facts)
         return self if batch.has_more else batches.Done("The upstream is removed.")

@@ -75,7 +75,8 @@ class CheckedRelease:
     `clean` is the lowest fixed version that is compatible with the rest of the lock; if there
     is none, `held_by` names what in the lock keeps a clean version out, as `ecto 3.5.0 (~> 1.6)`.
     `not_checked` is the reason why registry data was missing. `stale` is true when a cached
-    registry entry was used because the upstream is unavailable.
+    registry entry was used because the upstream is unavailable. A `contradicted` release is not
+    checked, as in an outage, because the upstream's list and its registry entry disagree.
     """
 
     release: LockedRelease
@@ -85,6 +86,7 @@ class CheckedRelease:
     accepted: tuple[tuple[Finding, AcceptedAdvisory], ...] = ()
     not_checked: str | None = None
     stale: bool = False
+    contradicted: bool = False
 
     @property
     def worst(self) -> str | None:

@@ -108,7 +108,7 @@ def put(
     declared = meta.licenses
     meta = license_rules.meta_after_release(tx, package, release.version, meta)
     own = None if declared == meta.licenses else declared
-    release = msgspec.structs.replace(release, backport_licenses=own)
+    release = msgspec.structs.replace(release, backport_licenses=own, licenses=declared)
     package = packages.with_changes(package, now, meta=meta)
     tx.put(package)
     tx.put(release)

@@ -1,9 +1,7 @@
 """Rules that block releases in a repository.
 
 The rules of `hexpm` apply to upstream releases, and an organization's rules to its own packages.
-The most specific matching `allow` or `deny` rule wins, and `deny` wins a tie. A winning `allow`
-also overrides cooldown, retired, advisory and license rules. Evaluation fails closed when data is
-missing.
+`evaluation` applies them.
 """
 
 from __future__ import annotations
@@ -11,9 +9,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from fnmatch import fnmatchcase, translate
-from typing import Any
+from typing import Any, TypeAlias
 
 from cluster import Transaction, View
 from hexhub.domain.core import audit, cluster_version
@@ -22,10 +20,6 @@ from hexhub.domain.rules import license_rules
 from hexhub.errors import Errors, Invalid, Malformed, NotFound
 from hexhub.formats import registry as wire, rule_names
 from hexhub.formats.registry_values import (
-    Advisory,
-    RegistryPackage,
-    RegistryRelease,
-    RetirementReason,
     Severity,
 )
 from hexhub.formats.version import Requirement, Version
@@ -49,6 +43,9 @@ class Verdict:
 
 ALLOWED = Verdict(False)
 
+Blocked: TypeAlias = Mapping[str, Verdict]
+"""The reason for each version that a registry omits."""
+
 
 class RuleSet:
     """The rules of one repository."""
@@ -71,7 +68,7 @@ class RuleSet:
     def needs_licenses(self, name: str, version: str) -> bool:
         """Whether a license rule applies to this release, and no `allow` or `deny` overrides it."""
         patterns = (rule.pattern for rule in self._automatic if rule.kind == license_rules.KIND)
-        return any(fnmatchcase(name, each) for each in patterns) and not self._decisive(
+        return any(fnmatchcase(name, each) for each in patterns) and not self.decisive(
             name, version
         )
 
@@ -80,39 +77,9 @@ class RuleSet:
         """Whether a decision needs more than name and version."""
         return bool(self._automatic)
 
-    def evaluate(
-        self,
-        name: str,
-        version: str,
-        package: RegistryPackage | None,
-        now: datetime,
-    ) -> Verdict:
-        """Decide whether a release is blocked. `package` is its registry entry, if available."""
-        if not self.rules:
-            return ALLOWED
-        decisive = self._decisive(name, version)
-        if decisive is not None:
-            return Verdict(decisive.kind == "deny", decisive, f"{decisive.id} matches")
-        rules = [rule for rule in self._automatic if fnmatchcase(name, rule.pattern)]
-        if not rules:
-            return ALLOWED
-        release = _find(package, version)
-        if package is None or release is None:
-            return Verdict(True, rules[0], "registry data for this release is unavailable")
-        of_licenses = [rule for rule in rules if rule.kind == license_rules.KIND]
-        verdicts = [
-            _automatic(rule, package, release, now) for rule in rules if rule not in of_licenses
-        ]
-        if of_licenses:
-            blocking, why = license_rules.evaluate(package.licenses, of_licenses)
-            if blocking is None and release.backport_licenses is not None:
-                blocking, why = license_rules.evaluate(release.backport_licenses, of_licenses)
-            verdicts.append(Verdict(blocking is not None, blocking, why))
-        return max(
-            (verdict for verdict in verdicts if verdict.refused),
-            key=lambda verdict: verdict.until or datetime.max.replace(tzinfo=now.tzinfo),
-            default=verdicts[-1] if of_licenses else ALLOWED,
-        )
+    def automatic(self, name: str) -> list[Rule]:
+        """Return the cooldown, retired, advisory and license rules that match a package."""
+        return [rule for rule in self._automatic if fnmatchcase(name, rule.pattern)]
 
     def filter_index(self, path: str, entries: Mapping[str, bytes]) -> dict[str, bytes]:
         """Remove denied releases from the per-package entries of `names` or `versions`.
@@ -147,7 +114,7 @@ class RuleSet:
         keep = [
             i
             for i, version in enumerate(listed.versions)
-            if (rule := self._decisive(listed.name, version)) is None or rule.kind != "deny"
+            if (rule := self.decisive(listed.name, version)) is None or rule.kind != "deny"
         ]
         if not keep:
             return None
@@ -163,7 +130,8 @@ class RuleSet:
             )
         )
 
-    def _decisive(self, name: str, version: str) -> Rule | None:
+    def decisive(self, name: str, version: str) -> Rule | None:
+        """Return the most specific matching `allow` or `deny` rule."""
         matching = [rule for rule in self._named if _matches(rule, name, version)]
         return max(matching, key=_rank, default=None)
 
@@ -185,59 +153,6 @@ def _matches(rule: Rule, name: str, version: str) -> bool:
     except Malformed:
         # for a version that cannot be compared a deny applies and an allow does not
         return rule.kind == "deny"
-
-
-def _find(package: RegistryPackage | None, version: str) -> RegistryRelease | None:
-    releases = package.releases if package else ()
-    return next((release for release in releases if release.version == version), None)
-
-
-def _automatic(
-    rule: Rule, package: RegistryPackage, release: RegistryRelease, now: datetime
-) -> Verdict:
-    match rule.kind:
-        case "cooldown":
-            return _cooldown(rule, release, now)
-        case "retired":
-            return _retired(rule, release)
-        case "advisory":
-            return _advisory(rule, package, release)
-    return Verdict(True, rule, f"{rule.id} is not supported by this version of HexHub")
-
-
-def _cooldown(rule: Rule, release: RegistryRelease, now: datetime) -> Verdict:
-    if release.published_at is None:
-        return Verdict(True, rule, "its publication time is unknown")
-    remaining = datetime.max.replace(tzinfo=now.tzinfo) - release.published_at
-    until = release.published_at + min(timedelta(seconds=int(rule.value or 0)), remaining)
-    if now >= until:
-        return ALLOWED
-    age = rule_names.format_age(rule.value)
-    why = f"it is less than {age} old; the cooldown lasts until {until:%Y-%m-%d %H:%M} UTC"
-    return Verdict(True, rule, why, until)
-
-
-def _retired(rule: Rule, release: RegistryRelease) -> Verdict:
-    if release.retired is None or release.retired.reason != RetirementReason.SECURITY:
-        return ALLOWED
-    return Verdict(True, rule, "it was retired for security")
-
-
-def _advisory(rule: Rule, package: RegistryPackage, release: RegistryRelease) -> Verdict:
-    for index in release.advisory_indexes:
-        if index >= len(package.advisories):
-            return Verdict(True, rule, "it has an advisory that the registry does not name")
-        advisory = package.advisories[index]
-        if _severity(advisory) >= SEVERITIES.index(rule.value or "none"):
-            return Verdict(True, rule, f"it has the advisory {advisory.id}")
-    return ALLOWED
-
-
-def _severity(advisory: Advisory) -> int:
-    """An unknown severity counts as the highest."""
-    if advisory.severity is None:
-        return int(Severity.CRITICAL)
-    return advisory.severity
 
 
 def for_repository(view: View, repository: str = PUBLIC) -> RuleSet:

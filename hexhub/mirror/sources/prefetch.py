@@ -10,7 +10,7 @@ from hexhub.errors import HubError, Malformed, NotFound
 from hexhub.formats import build_downloads, outbound_url
 from hexhub.formats.build_downloads import Nif, PackageNifs
 from hexhub.formats.outbound_url import OutboundUrl
-from hexhub.mirror.prefetch import FileResult
+from hexhub.mirror.file_result import FileResult
 from hexhub.mirror.sources.downloads import StillFetching
 from hexhub.mirror.sources.git_program import GitFailed
 from hexhub.mirror.sources.repositories import COMMIT

@@ -53,7 +53,7 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
         "upstream": row.upstream,
         "fetched_at": row.fetched_at,
         "removed_at": row.removed_at,
-        "checked_at": mirror.verified.removals.validated_at(row),
+        "checked_at": mirror.mirrored.validated_at(row),
         "used_at": mirror.copies.last_used(row),
     }
 
@@ -167,9 +167,32 @@ async def evict(call: Call) -> StreamResponse:
         raise Invalid({"path": "specify a path, a package or a quota"})
     value = [_row(mirror, row) for row in rows]
     if not parameters.dry_run(call):
-        mirror.evict(rows)
+        if isinstance(path, str):
+            await mirror.evict_path(rows[0])
+        else:
+            mirror.evict(rows)
         await mirror.copies.flush()
     return json_response(value)
+
+
+@routes.get("/mirror/rejected", allow=READ)
+async def list_rejected(call: Call) -> StreamResponse:
+    """List the signed files of all upstreams that this node has rejected for ten minutes or more."""
+    mirrors = [call.hub.mirror, *(each.mirror for each in call.hub.upstreams)]
+    return json_response(
+        [
+            {
+                "upstream": mirror.upstream.name,
+                "path": each.path,
+                "reason": each.reason,
+                "since": each.first_at,
+                "accepted_at": each.accepted_at,
+            }
+            for mirror in mirrors
+            if mirror is not None
+            for each in mirror.mirrored.rejections.lasting()
+        ]
+    )
 
 
 @routes.get("/mirror/stats", allow=READ)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
 
+import msgspec
 from aiohttp.web import StreamResponse
 
+from cluster import ClusterError, View
 from hexhub.errors import (
     BadUpstreamResponse,
     Invalid,
@@ -20,9 +23,10 @@ from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror import cache_export, prefetch
-from hexhub.mirror.prefetch import FileResult
+from hexhub.mirror.file_result import FileResult
 from hexhub.mirror.upstream import Fetched
-from hexhub.schema import UpstreamRemoval
+from hexhub.mirror.verification import RolledBack
+from hexhub.schema import ReleaseFacts, UpstreamRemoval
 from hexhub.sites.operator.mirror import UPSTREAM, require_mirror
 from hexhub.sites.operator.paging import table_response
 from hexhub.sites.operator.pipeline import (
@@ -35,6 +39,8 @@ from hexhub.sites.operator.pipeline import (
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
+
+FACTS_MAX = 100
 
 
 @routes.post("/mirror/fetch", allow=WRITE)
@@ -79,7 +85,8 @@ async def refresh(call: Call) -> StreamResponse:
 
 @routes.post("/mirror/bring", allow=WRITE)
 @Spec(
-    query={"path": str, "at": str, "etag": str | None, "superseded": bool} | UPSTREAM,
+    query={"path": str, "at": str, "since": str | None, "etag": str | None, "superseded": bool}
+    | UPSTREAM,
     upload=True,
     audit=True,
 )
@@ -87,10 +94,11 @@ async def import_file(call: Call) -> StreamResponse:
     """Import a file into the cache, verifying it like an upstream download.
 
     `superseded` states that the hub has a newer copy of the list with this file's checksum, so a
-    mismatch is expected.
+    mismatch is expected. `since` is when the exporting hub downloaded the file.
     """
     mirror, path = require_mirror(call), str(call.query.get("path"))
     at, resource = parse_time(call.query.get("at")), resource_path.parse(path)
+    since = parse_time(call.query["since"]) if "since" in call.query else None
     if resource is not None and resource.name and mirror.names.withheld_among([resource.name]):
         why = "its name is hosted or reserved on this hub"
         return json_response(asdict(FileResult(path, "skipped", why)))
@@ -99,14 +107,19 @@ async def import_file(call: Call) -> StreamResponse:
         async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:
             require_unrevoked(call)
             fetched = Fetched.large(spooled, call.query.get("etag"))
-            result = await mirror.imports.add_file(path, fetched, at)
+            result = await mirror.imports.add_file(path, fetched, at, since)
     except TooLarge:
         raise Invalid({"path": f"{path} has more than {size_max} bytes"}) from None
+    except RolledBack as error:
+        raise RolledBack(
+            f"{error}. If the upstream made this change, run `hexhub mirror evict --path {path}"
+            f"{'' if mirror.is_public else f' --upstream {mirror.upstream.name}'}` and import again"
+        ) from None
     except (NotFound, BadUpstreamResponse):
         if not parameters.flag(call, "superseded"):
             raise
         result = FileResult(path, "superseded", "it does not match this hub's newer checksums")
-    await mirror.verified.removals.flush()
+    await mirror.facts.flush()
     return json_response(asdict(result))
 
 
@@ -118,7 +131,7 @@ async def list_removals(call: Call) -> StreamResponse:
         call,
         UpstreamRemoval,
         lambda _, row: {"name": row.package, "version": row.version, "at": row.confirmed_at},
-        require_mirror(call).verified.removals.upstream,
+        require_mirror(call).upstream.name,
     )
 
 
@@ -133,8 +146,54 @@ async def import_removal(call: Call) -> StreamResponse:
         raise Invalid({"name": "is not a package name"})
     if not await mirror.imports.add_removal(name, version, at):
         return json_response(asdict(FileResult(path, "superseded", "it is listed again")))
-    await mirror.verified.removals.flush()
+    await mirror.facts.flush()
     return json_response(asdict(FileResult(path, "removed", "the upstream removed it")))
+
+
+@routes.get("/mirror/facts", allow=READ)
+@Spec(query={"after": str | None} | UPSTREAM, paginated=True)
+async def list_facts(call: Call) -> StreamResponse:
+    """List the advisories, security retirements and list entries recorded for upstream releases."""
+    mirror = require_mirror(call)
+    with suppress(ClusterError):  # an export must work without a quorum
+        await mirror.facts.flush()
+
+    def serialize(_: View, row: ReleaseFacts) -> object:
+        names = ("package", "version", "entry_at", "flags", "listing")
+        return {name: msgspec.to_builtins(getattr(row, name)) for name in names}
+
+    return await table_response(call, ReleaseFacts, serialize, mirror.upstream.name)
+
+
+@routes.post("/mirror/facts", allow=WRITE)
+@Spec(query=UPSTREAM, body={"facts": list[dict[str, object]]}, audit=True)
+async def import_facts(call: Call) -> StreamResponse:
+    """Merge the records that another hub listed. They cannot lift a flag of a signed entry."""
+    mirror, given = require_mirror(call), call.body.get("facts")
+    if not isinstance(given, list) or len(given) > FACTS_MAX:
+        raise Invalid({"facts": f"must be a list of at most {FACTS_MAX} records"})
+    mirror.imports.add_facts([_parse_facts(each) for each in given])
+    await mirror.facts.flush()
+    return json_response({"imported": len(given)})
+
+
+def _parse_facts(given: object) -> ReleaseFacts:
+    try:
+        fields = msgspec.convert(given, dict[str, object])
+        facts = msgspec.convert(fields | {"upstream": ""}, ReleaseFacts)
+    except msgspec.ValidationError as error:
+        raise Invalid({"facts": str(error)}) from None
+    resource = resource_path.parse(f"tarballs/{facts.package}-{facts.version}.tar")
+    if resource is None or resource.name != facts.package:
+        raise Invalid({"facts": "a record has an invalid package name or version"})
+    times = [facts.entry_at, *((facts.listing.since, facts.listing.at) if facts.listing else ())]
+    for flag in facts.flags:
+        times += [flag.seen_at, flag.dropped_at]
+        if not 0 <= (flag.severity or 0) < 1 << 31 or not 0 <= (flag.cvss_score or 0) <= 10:
+            raise Invalid({"facts": "an advisory has an invalid rating"})
+    for at in filter(None, times):
+        parse_time(at.isoformat())
+    return facts
 
 
 def _release(call: Call) -> tuple[str, str]:

@@ -167,6 +167,11 @@ routes:
   POST /mirror/bring: *file_result
   GET /mirror/removed: [{name: str, version: str, at: time}]
   POST /mirror/removed: *file_result
+  GET /mirror/facts: [{package: str, version: str, entry_at: time|null, flags: [object],
+    listing: object|null}]
+  POST /mirror/facts: {imported: int}
+  GET /mirror/rejected: [{upstream: str, path: str, reason: str, since: time,
+    accepted_at: time|null}]
   POST /mirror/verify: *file_result
   POST /mirror/evict: [*cached_file]
   GET /mirror/stats: {kept: {"*": {files: int, bytes: int}}, quota: int|null, removed_upstream: int,

@@ -14,7 +14,7 @@ from hexhub.formats.outbound_url import OutboundUrl
 from hexhub.http import blobs, bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.mirror.prefetch import FileResult
+from hexhub.mirror.file_result import FileResult
 from hexhub.mirror.sources import git_program, prefetch
 from hexhub.mirror.sources.origin import SIZE_MAX
 from hexhub.mirror.sources.repositories import Snapshot

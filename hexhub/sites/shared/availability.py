@@ -13,13 +13,12 @@ from itertools import takewhile
 from hexhub.derived.release_lists import ReleaseList
 from hexhub.domain.catalog import packages
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.domain.rules.release_rules import Verdict
+from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.formats.version import Version, is_stable
 from hexhub.hub import Hub
 from hexhub.repositories.blocked_releases import (
     DEPENDENCY_NOT_CACHED,
     UPSTREAM_PREFERRED,
-    Blocked,
 )
 from hexhub.schema import PUBLIC, Release
 from hexhub.search import PackageSummary
@@ -83,10 +82,10 @@ def _series(text: str) -> str:
 
 async def of_package(hub: Hub, found: VisiblePackage) -> Availability:
     """Return the availability of a package that the caller may see."""
-    if found.signed is None:
+    if found.known is None:
         return await _of_hosted(hub, found.package.repository, found.package.name, found.listed)
     assert hub.registry.merged is not None
-    return Availability(found.listed, await hub.registry.merged.blocked(found.signed), True)
+    return Availability(found.listed, await hub.registry.merged.blocked(found.known), True)
 
 
 async def _of_hosted(hub: Hub, repository: str, name: str, listed: ReleaseList) -> Availability:
@@ -137,11 +136,15 @@ async def blocked_in_list(
 
 async def blocked_in_cache(hub: Hub, entries: Iterable[tuple[str, str]]) -> dict[str, Verdict]:
     """Check a page of cached upstream (name, version) entries, without contacting the upstream."""
-    mirror, merged = hub.mirror, hub.registry.merged
-    if mirror is None or merged is None or not mirror.rules.rules:
+    mirror = hub.mirror
+    if mirror is None or not mirror.rules.rules:
         return {}
     found = {}
     for name, version in entries:
-        if (verdict := await merged.cached_verdict(name, version)).refused:
+        known = await mirror.releases.cached_package(name)
+        if known.entry is None and not known.removed and mirror.rules.needs_facts:
+            continue  # a download would fetch the entry first, so the result is unknown
+        verdict = (await mirror.verdicts.of_release(known, version, download=False)).verdict
+        if verdict.refused:
             found[name] = verdict
     return found

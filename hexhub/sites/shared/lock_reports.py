@@ -28,6 +28,7 @@ NOT_CHECKED = {
     NO_UPSTREAM: "this hub has no upstream",
     OTHER_REPOSITORY: "third-party repository, or no permission to read it",
 }
+CONTRADICTED = "the upstream's list and registry entry disagree"
 SUMMARY_MAX = 5
 
 
@@ -76,7 +77,8 @@ class Report:
         yield from map(str, self.external)
         for each in self.releases:
             if each.not_checked:
-                yield f"{name(each)} ({NOT_CHECKED[each.not_checked]})"
+                reason = CONTRADICTED if each.contradicted else NOT_CHECKED[each.not_checked]
+                yield f"{name(each)} ({reason})"
 
 
 async def as_json(report: Report, threshold: str | None = None) -> dict[str, Any]:
@@ -124,7 +126,8 @@ def _not_checked_json(report: Report) -> Iterator[dict[str, Any]]:
         }
     for each in report.releases:
         if each.not_checked:
-            yield _identity(each) | {"reason": each.not_checked}
+            state = {"state": "contradicted"} if each.contradicted else {}
+            yield _identity(each) | {"reason": each.not_checked} | state
 
 
 def _identity(each: CheckedRelease) -> dict[str, Any]:
@@ -191,6 +194,12 @@ def incomplete_message(report: Report) -> str:
             f"The check is incomplete: {report.inaccessible} of {len(report.releases)} releases "
             "may be private and were not checked. Use an API key that can read them, or list "
             "repositories outside this hub in third_party (--third-party)."
+        )
+    if contradicted := sum(each.contradicted for each in report.releases):
+        return (
+            f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases "
+            f"were not checked. For {contradicted}, {CONTRADICTED}, so a cache is outdated. "
+            "Try again later, or on an offline hub, import a new export of these packages."
         )
     return (
         f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases were "

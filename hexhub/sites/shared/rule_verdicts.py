@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import replace
 
-from hexhub.domain.catalog import advisories, registry
+from hexhub.domain.catalog import hosted_verdicts
+from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import HubError, NotFound
-from hexhub.formats import registry as wire
 from hexhub.hub import Hub
-from hexhub.mirror.release_status import State
-from hexhub.schema import PUBLIC, Organization, Package, Rule
+from hexhub.schema import PUBLIC, Organization, Rule
 
 REMOVED = "the upstream removed it, and only a cached tarball is kept for lock files"
 
@@ -24,41 +24,24 @@ async def evaluate_release(
 
     Raises NotFound for an unknown repository.
     """
-    return (await package_evaluator(hub, repository, name, extra))(version)
-
-
-async def package_evaluator(
-    hub: Hub, repository: str, name: str, extra: Iterable[Rule] = ()
-) -> Callable[[str], Verdict]:
-    """Load a package's metadata once and return a function that evaluates its versions."""
     with hub.store.view() as view:
         if repository != PUBLIC and view.get(Organization, repository) is None:
             raise NotFound(f"no repository {repository[:100]}")
-        ours = view.get(Package, PUBLIC, name) is not None
-    if repository == PUBLIC and ours and hub.source_of(repository, name) is PackageSource.HOSTED:
-        free = Verdict(
-            False, None, "it is published here, and the rules of hexpm apply to upstream packages"
-        )
-        return lambda version: free
-    more = [rule for rule in extra if rule.repository == repository]
-    rules = RuleSet([*hub.registry.filtered.rules.for_repository(repository).rules, *more])
-    package = await _facts(hub, repository, name) if rules.needs_facts else None
-    if package is not None and repository == PUBLIC and rules.asks_for_licenses and hub.mirror:
-        package = await hub.mirror.licenses.attach(package)
-    if package is not None and repository == PUBLIC:
-        with hub.store.view() as view:
-            package = advisories.with_local_advisories(view, package)
-
-    mirror = hub.mirror if repository == PUBLIC else None
-    entry = package or (await mirror.releases.cached_entry(name) if mirror else None)
-
-    def judged(version: str) -> Verdict:
-        found = rules.evaluate(name, version, package, hub.now())
-        if mirror and mirror.releases.known(name, version, entry).state is State.REMOVED:
-            return replace(found, why=f"{found.why}; {REMOVED}")
-        return found
-
-    return judged
+        more = [rule for rule in extra if rule.repository == repository]
+        rules = RuleSet([*hub.registry.filtered.rules.for_repository(repository).rules, *more])
+        mirror, is_hosted = hub.mirror, hub.source_of(repository, name) is PackageSource.HOSTED
+        if mirror is None or is_hosted:
+            return hosted_verdicts.of_release(view, rules, repository, name, version, hub.now())
+    is_requestable = False
+    if rules.needs_facts:
+        with suppress(HubError):  # rules then fail closed, unless the entry is cached
+            await mirror.releases.package(name)
+            is_requestable = True
+    known = await mirror.releases.cached_package(name)
+    found = await mirror.verdicts.of_release(known, version, rules=rules, download=is_requestable)
+    if await removed_upstream(hub, repository, name, version):
+        return replace(found.verdict, why=f"{found.verdict.why}; {REMOVED}")
+    return found.verdict
 
 
 async def removed_upstream(hub: Hub, repository: str, name: str, version: str) -> bool:
@@ -66,14 +49,3 @@ async def removed_upstream(hub: Hub, repository: str, name: str, version: str) -
     if hub.mirror is None or repository != PUBLIC:
         return False
     return (await hub.mirror.releases.cached(name, version)).state is State.REMOVED
-
-
-async def _facts(hub: Hub, repository: str, name: str) -> wire.RegistryPackage | None:
-    """Return a package's registry entry, or None, in which case rules fail closed."""
-    if repository != PUBLIC:
-        with hub.store.view() as view:
-            return registry.package_with_licenses(view, repository, name)
-    try:
-        return (await hub.mirror.package(name))[1] if hub.mirror is not None else None
-    except HubError:
-        return None

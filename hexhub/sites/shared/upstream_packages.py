@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from typing import Any
 
 import msgspec
 
+from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire, resource_path
 from hexhub.formats.version import sort_key
@@ -21,8 +21,8 @@ from hexhub.schema import PUBLIC, Package, PackageMeta, Release
 from hexhub.storage import open_referenced
 
 
-async def find(call: Call, name: str) -> tuple[Package, list[Release], wire.RegistryPackage]:
-    """Return a package, its releases (newest first) and its registry entry. Raises NotFound."""
+async def find(call: Call, name: str) -> tuple[Package, list[Release], KnownPackage]:
+    """Return a package, its releases (newest first) and its facts. Raises NotFound."""
     mirror = call.hub.mirror
     if mirror is None or resource_path.parse(f"packages/{name}") is None:
         raise NotFound
@@ -30,17 +30,18 @@ async def find(call: Call, name: str) -> tuple[Package, list[Release], wire.Regi
     try:
         if not exists:
             raise NotFound
-        _, package = await mirror.package(name)
+        _, known = await mirror.releases.package(name)
     except NotFound:
-        if mirror.releases.removed_versions(name, None):
+        if (await mirror.releases.cached_package(name)).removed:
             raise NotFound(f"The upstream removed {name}. It cannot be installed.") from None
         raise
-    package = replace(package, releases=mirror.releases.without_removed(package))
+    package = known.entry
+    assert package is not None
     document = await _document(call, mirror, name)
     build = partial(_to_rows, name, package, document, call.now)
     large = len(package.releases) > OFF_LOOP_RELEASES
     found, releases = await asyncio.to_thread(build) if large else build()
-    return found, releases, package
+    return found, releases, known
 
 
 def _to_rows(

@@ -10,6 +10,7 @@ from hexhub.derived import time_slices
 from hexhub.derived.release_lists import ReleaseList
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
+from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.errors import Malformed, NotFound
 from hexhub.formats import registry as wire
 from hexhub.formats.version import Version
@@ -47,15 +48,21 @@ def package(view: View, call: Call, repository: str, name: str) -> Package:
 
 @dataclass(frozen=True, slots=True)
 class VisiblePackage:
-    """A package and its releases. `signed` is its upstream registry entry.
-
-    `removed` has the versions that the upstream removed, which are not listed.
-    """
+    """A package and its releases. `known` is set for an upstream package."""
 
     package: Package
     listed: ReleaseList
-    signed: wire.RegistryPackage | None = None
-    removed: Set[str] = frozenset()
+    known: KnownPackage | None = None
+
+    @property
+    def signed(self) -> wire.RegistryPackage | None:
+        """The upstream's registry entry."""
+        return self.known.entry if self.known else None
+
+    @property
+    def removed(self) -> Set[str]:
+        """The versions that the upstream removed, which are not listed."""
+        return self.known.removed.keys() if self.known else frozenset()
 
     @property
     def releases(self) -> list[Release]:
@@ -91,10 +98,8 @@ async def find(call: Call, repository: str, name: str) -> VisiblePackage:
         closed = call.hub.anonymous_read == "false" and call.actor.anonymous
         if repository != PUBLIC or closed:
             raise
-    found, releases, signed = await upstream_packages.find(call, name)
-    assert call.hub.mirror is not None
-    removed = call.hub.mirror.releases.removed_versions(name, signed)
-    return VisiblePackage(found, ReleaseList(releases), signed, removed)
+    found, releases, known = await upstream_packages.find(call, name)
+    return VisiblePackage(found, ReleaseList(releases), known)
 
 
 async def contents(

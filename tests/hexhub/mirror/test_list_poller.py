@@ -11,6 +11,7 @@ from hexhub.errors import Unavailable
 from hexhub.formats import registry as wire, signing_key
 from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.release_status import ReleaseStatuses
 from tests.hexhub import hubs
 from tests.hexhub.mirror.test_confusion import _reserve as reserve
 from tests.hexhub.mirrors import mirror_settings, mirroring
@@ -62,19 +63,20 @@ async def polled(tmp_path, upstream_keys):
 
 @pytest.mark.parametrize("path", PATHS)
 async def test_confirmed_package_is_served_without_a_request_after_a_weekend(polled, path):
-    await poll(polled, days=3)
+    await poll(polled, days=3, refresh=True)
+    await poll(polled, minutes=45)
     response = await polled.get(path)
     assert response.headers["X-Cache"] == "HIT"
     assert int(response.headers["Age"]) < 90
-    assert polled.between.requests[PINE] == 1
+    assert polled.between.requests[PINE] == 2
 
 
 @pytest.mark.parametrize("path", PATHS)
 async def test_polls_renew_the_cached_response_until_they_fail(polled, path, monkeypatch):
     await polled.get(path)
     with monkeypatch.context() as patch:
-        patch.setattr(Mirror, "package", None)  # the handler must not run
-        await poll(polled, days=3)
+        patch.setattr(ReleaseStatuses, "package", None)  # the handler must not run
+        await poll(polled, minutes=45)
         response = await polled.get(path)
     assert response.status == 200
     assert int(response.headers["Age"]) < 90
@@ -86,8 +88,10 @@ async def test_polls_renew_the_cached_response_until_they_fail(polled, path, mon
 async def test_unchanged_poll_costs_two_conditional_requests_and_no_write(polled):
     await poll(polled, seconds=30, refresh=True)
     applied, before = polled.hub.hub.store.applied, len(polled.between.statuses)
-    await poll(polled, hours=5, refresh=True)
+    await poll(polled, minutes=45, refresh=True)
     assert polled.between.statuses[before:] == [("/names", 304), ("/versions", 304)]
+    await poll(polled, hours=5, refresh=True)
+    assert polled.between.statuses[-1] == (PINE, 304)
     assert polled.hub.hub.store.applied == applied
 
 
@@ -182,7 +186,7 @@ async def test_package_that_lags_behind_the_lists_is_retried_with_backoff(polled
 
 
 async def test_used_package_is_revalidated_in_the_background(polled):
-    await poll(polled, hours=1, refresh=True)
+    await poll(polled, minutes=15, refresh=True)
     assert polled.between.requests[PINE] == 1
     await polled.get(PINE)
     await poll(polled, seconds=30, refresh=True)
@@ -252,7 +256,7 @@ async def test_new_release_is_revalidated_for_a_day_and_confirmed_after_a_restar
             await poll(first, days=3, refresh=True)
         async with hubs.running(tmp_path / "restarted", **settings) as hub:
             second = replace(pair, hub=hub)
-            await poll(second, days=4)
+            await poll(second, days=4, refresh=True)
             for path in (PINE, "/packages/oak"):
                 assert (await second.get(path)).headers["X-Cache"] == "HIT"
 

@@ -8,8 +8,8 @@ from unittest.mock import patch
 import pytest
 
 from cluster import Change, ClusterError
-from hexhub.domain.operations import cached_files
-from hexhub.mirror.release_status import State
+from hexhub.domain.operations import stored_facts
+from hexhub.domain.rules.known_package import State
 from hexhub.schema import UpstreamRemoval
 from hexhub.sites.operator.mirror import statistics
 from hexhub.sites.shared import rule_verdicts
@@ -41,6 +41,7 @@ async def test_removal_fails_the_first_check_and_outlasts_the_cache(pair, versio
         assert [each["kind"] for each in answer.value["findings"][0]["reasons"]] == ["removed"]
         assert await rule_verdicts.removed_upstream(pair.hub.hub, "hexpm", "pine", "1.1.0")
         mirror.evict(mirror.copies.all())
+    await mirror.facts.flush()
     with pair.hub.hub.store.view() as view:
         assert view.get(UpstreamRemoval, "hexpm", "pine", "1.1.0") is not None
 
@@ -59,9 +60,9 @@ async def test_removal_schedules_a_check_of_the_projects_that_lock_the_release(p
 
 async def test_removal_applies_while_it_cannot_be_written(pair):
     await remove_checked_release(pair, "1.1.0")
-    with patch.object(cached_files, "record_removals", side_effect=ClusterError("no quorum")):
+    with patch.object(stored_facts, "write", side_effect=ClusterError("no quorum")):
         assert (await gate(pair, "pine", "1.1.0")).status == 422
-    await pair.hub.hub.mirror.verified.removals.flush()
+    await pair.hub.hub.mirror.facts.flush()
     with pair.hub.hub.store.view() as view:
         assert [row.version for row in view.scan(UpstreamRemoval)] == ["1.1.0"]
 

@@ -1,5 +1,6 @@
 """An advisory or security retirement that the upstream stops listing applies for another day."""
 
+import random
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
@@ -7,11 +8,13 @@ import msgspec
 import pytest
 import pytest_asyncio
 
+from hexhub.domain.rules import known_package, release_facts
+from hexhub.domain.rules.known_package import EntryEvidence, PackageRecords
 from hexhub.errors import Unavailable
 from hexhub.formats import registry as wire
-from hexhub.mirror import cache_export, cache_index, retained_flags
+from hexhub.mirror import cache_export, cache_index, legacy_flags
 from hexhub.mirror.upstream import Fetched
-from hexhub.schema import CachedFile, RetainedFlags
+from hexhub.schema import CachedFile, ReleaseFacts, ReleaseListing, RetainedFlags
 from tests.hexhub.domain.catalog.test_advisories import put
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.repositories.test_merged import read
@@ -33,10 +36,26 @@ def entry(*advisories, retired=None, version="1.0.0"):
     return wire.RegistryPackage("acorn", "hexpm", (release,), advisories)
 
 
-def ratings(package, retained):
-    package = retained_flags.apply(package, retained)
+def known_after(*entries):
+    """Observe an entry at each given hour, storing only what a hub would write."""
+    stored = {}
+    for hour, package in entries:
+        at, records = NOW + hour * HOUR, PackageRecords("hexpm", "acorn", dict(stored), {})
+        evidence = EntryEvidence(package, b"", at, at)
+        facts = known_package.observe(records, [evidence], None)
+        stored |= {
+            v: each for v, each in facts.items() if release_facts.differs(stored.get(v), each)
+        }
+    return known_package.build(records, facts, evidence)
+
+
+def ratings(*entries):
+    package = known_after(*entries).entry
     found = (package.advisories[i] for i in package.releases[0].advisory_indexes)
     return sorted((each.id, each.severity or 0) for each in found)
+
+
+BOTH = [("GHSA-1", 1), ("GHSA-2", 4)]
 
 
 @pytest.mark.parametrize(
@@ -48,10 +67,10 @@ def ratings(package, retained):
         entry(LOW, replace(CRITICAL, severity=None)),
     ],
 )
-def test_dropped_or_lowered_advisory_is_retained(new):
-    retained = retained_flags.update(None, entry(LOW, CRITICAL), new, NOW)
-    assert retained.until == NOW + 24 * HOUR
-    assert {("GHSA-1", 1), ("GHSA-2", 4)} <= set(ratings(new, retained))
+def test_dropped_or_lowered_advisory_is_retained_for_a_day(new):
+    history = [(0, entry(LOW, CRITICAL)), (1, new)]
+    assert set(BOTH) <= set(ratings(*history, (24, new)))
+    assert ratings(*history, (25, new)) == ratings((0, new))
 
 
 @pytest.mark.parametrize(
@@ -65,38 +84,64 @@ def test_dropped_or_lowered_advisory_is_retained(new):
     ],
 )
 def test_other_changes_retain_nothing(old, new):
-    assert retained_flags.update(None, old, new, NOW) is None
+    known = known_after((0, old), (1, new))
+    assert (known.entry, known.retained, known.is_amended) == (new, {}, False)
 
 
 @pytest.mark.parametrize("retired", [None, DEPRECATED])
 def test_security_retirement_is_retained_and_states_its_expiry(retired):
-    new = entry(retired=retired)
-    retained = retained_flags.update(None, entry(retired=SECURITY), new, NOW)
+    known = known_after((-1, entry(retired=SECURITY)), (0, entry(retired=retired)))
     message = "leaks (no longer listed upstream; applies until at least 2030-01-02 00:00 UTC)"
-    assert retained_flags.apply(new, retained).releases[0].retired == replace(
-        SECURITY, message=message
-    )
+    assert known.releases["1.0.0"].retired == replace(SECURITY, message=message)
 
 
-def test_only_a_newly_dropped_flag_extends_the_period():
-    retained = retained_flags.update(None, entry(LOW, CRITICAL), entry(LOW), NOW)
-    for old in (entry(LOW), None):
-        assert retained_flags.update(retained, old, entry(LOW), NOW + HOUR) == retained
-        assert retained_flags.update(retained, old, entry(LOW), NOW + 24 * HOUR) is None
-        assert retained_flags.update(retained, old, entry(LOW, CRITICAL), NOW + HOUR) is None
-    both = retained_flags.update(retained, entry(LOW), entry(), NOW + HOUR)
-    assert (both.until, ratings(entry(), both)) == (NOW + 25 * HOUR, [("GHSA-1", 1), ("GHSA-2", 4)])
-    one = retained_flags.update(retained, entry(LOW), entry(), NOW + 24 * HOUR)
-    assert ratings(entry(), one) == [("GHSA-1", 1)]
+def test_each_flag_has_its_own_period_which_restarts_when_it_returns():
+    history = [(0, entry(LOW, CRITICAL)), (1, entry(LOW)), (2, entry())]
+    assert ratings(*history, (24, entry())) == BOTH
+    assert ratings(*history, (25, entry())) == [("GHSA-1", 1)]
+    history += [(20, entry(LOW, CRITICAL)), (21, entry())]
+    assert ratings(*history, (44, entry())) == BOTH
 
 
 def test_flags_apply_to_a_release_that_returns_without_them():
-    without = entry(version="0.9.0")
-    retained = retained_flags.update(None, entry(LOW, CRITICAL), without, NOW)
-    assert retained_flags.apply(without, retained) == without
-    assert not retained_flags.affects(without, retained)
-    retained = retained_flags.update(retained, without, entry(LOW), NOW + HOUR)
-    assert ratings(entry(LOW), retained) == [("GHSA-1", 1), ("GHSA-2", 4)]
+    history = [(0, entry(LOW, CRITICAL)), (1, entry(version="0.9.0"))]
+    assert known_after(*history).entry == entry(version="0.9.0")
+    assert ratings(*history, (100, entry(LOW))) == BOTH
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_merging_does_not_depend_on_the_order_or_on_repetition(seed):
+    rng, records = random.Random(seed), PackageRecords("hexpm", "acorn", {}, {})
+
+    def evidence():
+        at, package = (
+            NOW + rng.randrange(9) * HOUR,
+            entry(*rng.sample([LOW, CRITICAL], rng.randrange(3))),
+        )
+        flags = release_facts.flags_of(package, package.releases[0], at)
+        listing = ReleaseListing(listed=rng.random() < 0.5, since=NOW, at=at)
+        return msgspec.structs.replace(
+            records.blank("1.0.0"), entry_at=at, flags=flags, listing=listing
+        )
+
+    for _ in range(50):
+        first, second = (release_facts.merge(evidence(), evidence()) for _ in range(2))
+        merged = release_facts.merge(first, second)
+        assert merged == release_facts.merge(second, first) == release_facts.merge(merged, first)
+
+
+def test_the_row_of_an_earlier_release_is_evidence():
+    known = known_after((0, entry(LOW, CRITICAL)), (1, entry(LOW)))
+    retained = legacy_flags.encode(known, NOW + HOUR)
+    assert retained.until == NOW + 25 * HOUR
+    row = CachedFile(path="", checksum=b"", size=1, upstream="", fetched_at=NOW, retained=retained)
+    records = PackageRecords("hexpm", "acorn", {}, {})
+    for hour, count in ((24, 2), (25, 1)):
+        signed = EntryEvidence(entry(LOW), b"", NOW + HOUR, NOW + hour * HOUR)
+        facts = known_package.observe(
+            records, [signed], None, legacy_flags.decode(records, row, signed.at)
+        )
+        assert len(known_package.build(records, facts, signed).entry.advisories) == count
 
 
 @pytest_asyncio.fixture
@@ -142,7 +187,7 @@ async def test_replay_does_not_erase_a_second_advisory(replayed):
         await mirror.releases.lookup("acorn", "1.0.0"),
         await mirror.releases.cached("acorn", "1.0.0"),
     ):
-        found = {status.package.advisories[i].id for i in status.release.advisory_indexes}
+        found = {status.known.entry.advisories[i].id for i in status.release.advisory_indexes}
         assert found == {"GHSA-1", "GHSA-2"}
     assert "export again after" in (await cache_export.refresh(mirror, "packages/acorn")).why
     await mirror.copies.flush()
@@ -157,11 +202,13 @@ async def test_withdrawal_takes_effect_when_the_upstream_confirms_it_a_day_later
     replayed.between.fault = None
     assert await later(replayed, HOUR) == 200
     assert await merged_advisories(replayed) == (["1.0.0", "1.2.0"], {"GHSA-1"})
-    assert replayed.hub.hub.mirror.copies.get("packages/acorn").retained is None
 
 
-async def test_eviction_accepts_a_withdrawal_immediately(replayed):
-    replayed.hub.hub.mirror.mirrored.evict("packages/acorn")
+async def test_only_evicting_the_path_accepts_a_withdrawal_immediately(replayed):
+    mirror = replayed.hub.hub.mirror
+    mirror.evict([mirror.copies.get("packages/acorn")])
+    assert (await replayed.get(TARBALL)).status == 403
+    await mirror.evict_path(mirror.copies.get("packages/acorn"))
     assert (await replayed.get(TARBALL)).status == 200
 
 
@@ -184,11 +231,15 @@ async def test_imports_retain_a_dropped_advisory_in_any_order(pair, earlier, ord
     mirror, path = pair.hub.hub.mirror, "packages/acorn"
     flagged, now = (await pair.get(f"/{path}")).body, mirror.now()
     mirror.mirrored.evict(path)
+    await mirror.facts.flush()
+    await mirror.copies.store.transact(lambda tx: [*map(tx.delete, list(tx.scan(ReleaseFacts)))])
 
     async def advisories_after(*exports):
         for body, hours in exports:
             await mirror.imports.add_file(path, Fetched.small(body, None), now + hours * HOUR)
-        return {each.id for each in (await mirror.releases.cached_entry("acorn")).advisories}
+        return {
+            each.id for each in (await mirror.releases.cached_package("acorn")).entry.advisories
+        }
 
     assert await advisories_after(*[(flagged, -50), (earlier, -30)][::order]) == {
         "GHSA-1",

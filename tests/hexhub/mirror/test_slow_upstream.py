@@ -8,9 +8,9 @@ from datetime import timedelta
 
 import pytest
 
+from hexhub.domain.rules.known_package import State
 from hexhub.mirror import verification
 from hexhub.mirror.connection_slots import ConnectionSlots
-from hexhub.mirror.release_status import State
 from hexhub.repositories import signing
 from tests.hexhub import hubs
 from tests.hexhub.mirror.test_upstream_removals import Staff

@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
+from hexhub.domain.rules.known_package import State
 from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.formats import registry as wire
 from hexhub.mirror.fetch_coordinator import FetchCoordinator
 from hexhub.mirror.mirror import Mirror
-from hexhub.mirror.release_status import State
 from hexhub.schema import CachedFile, CachedFileUse
 from hexhub.sites.shared import upstreams
 from hexhub.sites.web.admin import mirror_cache

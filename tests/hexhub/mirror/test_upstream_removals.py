@@ -14,8 +14,8 @@ import pytest_asyncio
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules
+from hexhub.domain.rules.known_package import State
 from hexhub.formats import registry as wire, signing_key
-from hexhub.mirror.release_status import State
 from hexhub.sites.shared import rule_verdicts
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
@@ -173,14 +173,14 @@ async def test_replay_does_not_erase_a_retirement(staff: Staff, omits_latest: bo
     assert not await is_retired_later()
 
 
-async def test_revalidated_entry_that_lacks_a_listed_flag_is_undetermined(staff: Staff) -> None:
+async def test_revalidated_entry_that_lacks_a_listed_flag_is_contradicted(staff: Staff) -> None:
     pair, mirror = staff.pair, staff.pair.hub.hub.mirror
     mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
     path = "/api/packages/pine/releases/1.1.0/retire"
     pair.between.replayed["/packages/pine"] = (await pair.get("/packages/pine")).body
     await pair.author.post(path, {"reason": "security", "message": "leaks"})
     await staff.later("/versions")
-    assert (await mirror.releases.lookup("pine", "1.1.0")).state is State.UNDETERMINED
+    assert (await mirror.releases.lookup("pine", "1.1.0")).state is State.CONTRADICTED
     await pair.author.delete(path)
     pair.hub.clock.ahead += timedelta(seconds=10)
     assert (await mirror.releases.lookup("pine", "1.1.0")).state is State.PRESENT
@@ -216,7 +216,7 @@ async def test_entries_that_an_upstream_hub_filters_are_followed(
     assert await versions_after_serving("1.1.0") == ("1.1.0",)
 
 
-async def test_stale_release_that_newer_lists_flag_is_undetermined(staff: Staff) -> None:
+async def test_stale_release_that_newer_lists_flag_is_contradicted(staff: Staff) -> None:
     """A hub returns 403 for a package whose releases are all blocked."""
     pair, mirror = staff.pair, staff.pair.hub.hub.mirror
     mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
@@ -226,7 +226,7 @@ async def test_stale_release_that_newer_lists_flag_is_undetermined(staff: Staff)
     pair.between.fault, pair.between.only = "403", "packages/"
     pair.hub.clock.ahead += timedelta(minutes=5)
     states = [(await mirror.releases.lookup("pine", each)).state for each in ("1.0.0", "1.1.0")]
-    assert states == [State.PRESENT, State.UNDETERMINED]
+    assert states == [State.PRESENT, State.CONTRADICTED]
 
 
 async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back(
@@ -271,11 +271,9 @@ async def test_a_release_that_is_back_at_the_upstream_loses_its_mark(staff: Staf
     kept = copies.get("tarballs/pine-1.1.0.tar")
     assert kept is not None
     copies.put(msgspec.structs.replace(kept, removed_at=pair.hub.hub.now()))
-    old = copies.get("packages/pine")
-    assert old is not None
-    now = await pair.hub.hub.mirror.verified.read_package(old)
-    before = replace(now, releases=now.releases[:1])
-    await pair.hub.hub.mirror.verified.removals.record_changes(old, before, now)
+    pair.upstream.clock.ahead = pair.hub.clock.ahead
+    await pair.publish("pine", "1.2.0")
+    await staff.later("/packages/pine")
     back = copies.get("tarballs/pine-1.1.0.tar")
     assert back is not None
     assert back.removed_at is None

@@ -142,14 +142,14 @@ async def test_what_is_published_or_retired_later_is_judged_too(
     assert await of_core(acme, mara) == ["1.1.0"]
 
 
-async def test_the_licences_of_a_package_block_its_releases(acme: TestHub, mara: Person) -> None:
+async def test_a_license_blocks_only_its_own_release(acme: TestHub, mara: Person) -> None:
     await mara.publish(package("ui", "1.1.0", licenses=["AGPLv3"]), repository="acme")
     await rule(acme, "licence", value="deny AGPL-*")
-    assert await listed(acme, mara) == {"core": ("1.0.0", "1.1.0")}
+    assert (await listed(acme, mara))["ui"] == ("1.0.0",)
     answer = await mara.get("/repos/acme/tarballs/ui-1.1.0.tar")
     assert (answer.status, "AGPL-3.0-only" in answer.headers["X-Hex-Message"]) == (403, True)
     await mara.publish(package("ui", "1.2.0", licenses=["MIT"]), repository="acme")
-    assert "ui" in await listed(acme, mara)
+    assert (await listed(acme, mara))["ui"] == ("1.0.0", "1.2.0")
 
 
 async def test_rules_stay_in_their_repository(acme: TestHub, mara: Person) -> None:

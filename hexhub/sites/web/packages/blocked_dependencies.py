@@ -7,11 +7,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from hexhub.domain.rules.release_rules import Verdict
+from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.errors import Malformed, NotFound
 from hexhub.formats import version
 from hexhub.http.call import Call
-from hexhub.repositories.blocked_releases import Blocked
 from hexhub.schema import PUBLIC, Package, Release, Requirement
 from hexhub.sites.shared import visibility
 
@@ -51,10 +50,13 @@ async def _versions(call: Call, repository: str, name: str) -> tuple[Sequence[st
         blocked = await hub.registry.filtered.blocked(repository, name)
         releases = (await hub.releases.get(repository, name)).all if blocked else []
         return [each.version for each in releases], blocked
-    if repository == PUBLIC and hub.mirror is not None and hub.registry.merged is not None:
+    if repository == PUBLIC and hub.mirror is not None:
         with suppress(NotFound):  # a hosted or reserved name, which upstream rules do not affect
-            hub.mirror.require_public_name(name)
-            return await hub.registry.merged.cached_blocked(name)
+            hub.mirror.names.require_public(name)
+            known = await hub.mirror.releases.cached_package(name)
+            verdicts = await hub.mirror.verdicts.of_package(known, download=False)
+            if known.entry is not None and not verdicts.unchecked:
+                return [each.version for each in reversed(known.entry.releases)], verdicts.blocked
     return [], {}
 
 

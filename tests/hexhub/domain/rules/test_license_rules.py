@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from hexhub.domain.rules import release_rules
+from hexhub.domain.rules import evaluation, release_rules
 from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import Invalid
 from hexhub.formats import registry as wire
@@ -23,7 +23,7 @@ def rule(value: str, pattern: str = "*") -> Rule:
 def verdict(licenses: tuple[str, ...] | None, *rules: Rule) -> Verdict:
     release = wire.RegistryRelease("1.0.0", bytes(32), bytes(32))
     package = wire.RegistryPackage("pine", "hexpm", (release,), licenses=licenses)
-    return RuleSet(rules).evaluate("pine", "1.0.0", package, NOW)
+    return evaluation.verdict(RuleSet(rules), "pine", "1.0.0", package, NOW)
 
 
 @pytest.mark.parametrize(

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
 from hexhub.formats import license_terms, registry as wire, signing_key
+from hexhub.schema import Release
 from tests.hexhub.packages import package
 
 
@@ -41,7 +43,10 @@ async def test_backport_under_a_denied_license_is_blocked_alone(hub, mara):
     assert await status("1.0.1") == 200
 
 
-async def test_only_the_highest_version_changes_the_licenses(mara):
+async def test_a_release_from_an_earlier_hexhub_has_the_highest_versions_licenses(hub, mara):
+    def forget_licenses(tx):
+        tx.put(msgspec.structs.replace(tx.get(Release, "acme", "core", "2.0.0"), licenses=None))
+
     for version, name, status in (
         ("2.0.0", "AGPL-3.0-only", 403),
         ("1.0.1", "MIT", 403),
@@ -49,6 +54,7 @@ async def test_only_the_highest_version_changes_the_licenses(mara):
     ):
         body = package("core", version, licenses=[name])
         assert (await mara.publish(body, repository="acme")).status == 201
+        await hub.hub.store.transact(forget_licenses)
         assert (await mara.get("/repos/acme/tarballs/core-2.0.0.tar")).status == status, version
 
 

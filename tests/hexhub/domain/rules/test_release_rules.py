@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hexhub.domain.rules import release_rules
+from hexhub.domain.rules import evaluation, release_rules
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import Invalid
 from hexhub.formats import registry as wire
@@ -50,11 +50,11 @@ def package(
 
 
 def refused(*rules: Rule, of: wire.RegistryPackage | None = None, version: str = "1.0.0") -> bool:
-    return RuleSet(rules).evaluate("pine", version, of or package(), NOW).refused
+    return evaluation.verdict(RuleSet(rules), "pine", version, of or package(), NOW).refused
 
 
 def test_without_rules_everything_passes() -> None:
-    assert not RuleSet(()).evaluate("pine", "1.0.0", None, NOW).refused
+    assert not evaluation.verdict(RuleSet(()), "pine", "1.0.0", None, NOW).refused
 
 
 @pytest.mark.parametrize(
@@ -111,8 +111,8 @@ def test_age_retirement_and_advisories(
 def test_a_release_of_which_nothing_is_known_is_refused(automatic: Rule) -> None:
     rules = RuleSet([automatic])
     assert rules.needs_facts
-    assert rules.evaluate("pine", "1.0.0", None, NOW).refused
-    assert rules.evaluate("pine", "9.9.9", package(), NOW).refused
+    assert evaluation.verdict(rules, "pine", "1.0.0", None, NOW).refused
+    assert evaluation.verdict(rules, "pine", "9.9.9", package(), NOW).refused
 
 
 def test_an_allow_that_decides_lifts_the_other_rules() -> None:
@@ -128,14 +128,14 @@ def test_a_rule_of_a_kind_that_is_not_known_refuses() -> None:
 
 
 def test_a_cooldown_says_when_it_ends() -> None:
-    verdict = RuleSet([COOLDOWN]).evaluate("pine", "1.0.0", package(age=YOUNG), NOW)
+    verdict = evaluation.verdict(RuleSet([COOLDOWN]), "pine", "1.0.0", package(age=YOUNG), NOW)
     assert verdict.until == NOW + timedelta(days=5)
 
 
 def test_longest_cooldown_does_not_overflow() -> None:
-    assert (
-        RuleSet([rule("cooldown *", "99999mo")]).evaluate("pine", "1.0.0", package(), NOW).refused
-    )
+    assert evaluation.verdict(
+        RuleSet([rule("cooldown *", "99999mo")]), "pine", "1.0.0", package(), NOW
+    ).refused
 
 
 @pytest.mark.parametrize(

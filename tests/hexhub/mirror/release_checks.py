@@ -1,0 +1,95 @@
+"""Probes and setup for tests that use `tests.support.hex_upstream`."""
+
+from contextlib import AsyncExitStack, asynccontextmanager
+from datetime import timedelta
+
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.rules import release_rules
+from hexhub.formats import registry as wire
+from tests.hexhub.cli.commands import operated
+from tests.support import hex_upstream
+from tests.support.locks import mix_lock
+from tests.support.polling import eventually
+from tests.support.source_registry import KEY
+
+
+class World:
+    """An upstream and hubs whose clocks advance together."""
+
+    def __init__(self, folder, stack, upstream):
+        self.folder, self.upstream, self._stack = folder, upstream, stack
+        self._running = {}
+
+    async def start(self, name, **settings):
+        """Start or restart the hub with this name."""
+        if name in self._running:
+            await self._running.pop(name)[1].aclose()
+        stack = await self._stack.enter_async_context(AsyncExitStack())
+        settings = self.upstream.settings(self.folder) | {"face": "cold"} | settings
+        node = await stack.enter_async_context(operated(self.folder / name, **settings))
+        node.hub.clock.ahead = self.upstream.ahead
+        self._running[name] = node, stack
+        return node
+
+    async def advance(self, **duration):
+        for node, _ in self._running.values():
+            await settle(node)
+        self.upstream.ahead += timedelta(**duration)
+        for node, _ in self._running.values():
+            node.hub.clock.ahead = self.upstream.ahead
+
+    async def transfer(self, source, target):
+        file = str(self.folder / "export.tar")
+        for node, command in ((source, "export"), (target, "import")):
+            done = await node("mirror", command, file)
+            assert done.code == 0, done
+
+
+@asynccontextmanager
+async def open_world(folder, *arguments, **options):
+    async with hex_upstream.serving(*arguments, **options) as upstream, AsyncExitStack() as stack:
+        yield World(folder, stack, upstream)
+
+
+def mirrors(node):
+    hub = node.hub.hub
+    return [each for each in (hub.mirror, *(one.mirror for one in hub.upstreams)) if each]
+
+
+async def settle(node):
+    for mirror in mirrors(node):
+        await eventually(lambda: not mirror.mirrored.under_way)  # noqa: B023
+        await mirror.facts.flush()
+        await mirror.copies.flush()
+
+
+async def poll(node):
+    for mirror in mirrors(node):
+        await mirror.poller.poll()
+        await mirror.refresher.run()
+    await settle(node)
+
+
+async def add_rules(node, *lines, repository="hexpm"):
+    hub = node.hub.hub
+    for line in lines:
+        rule = release_rules.parse_rule(line, hub.now(), repository)
+        await hub.store.transact(release_rules.add, OPERATOR, rule)
+
+
+async def releases(user, path):
+    """Return the releases in a registry entry by version. Hubs and mocks share one key."""
+    response = await user.get(path)
+    if response.status != 200:
+        assert response.status in (403, 404), response.body
+        return {}
+    package = wire.decode_package(wire.unseal(response.body, KEY.public_key(), size_max=1 << 20))
+    return {each.version: each for each in package.releases}
+
+
+async def gate(user, name, version):
+    """Return the kinds of findings, `contradicted`, `incomplete` or `passed`."""
+    report = (await user.post("/api/check", data=mix_lock({name: version}))).value
+    kinds = {one["kind"] for each in report["findings"] for one in each["reasons"]}
+    states = {each["state"] for each in report["not_checked"] if "state" in each}
+    return kinds | states or {report["outcome"]}

@@ -1,0 +1,138 @@
+"""A signed upstream that rebuilds only the files that its real counterpart rebuilds.
+
+hex.pm does not rebuild `names` and `versions` for a retirement. `mix hex.registry build` (`vendor`)
+dates a package by its newest tarball, so a withdrawal lowers the date, and it dates no release.
+"""
+
+from collections import Counter
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from datetime import timedelta
+from hashlib import sha256
+
+from aiohttp.web import Response, Server, ServerRunner, TCPSite
+
+from hexhub.clock import SYSTEM_CLOCK
+from hexhub.formats import registry as wire, tarball
+from tests.hexhub.packages import docs, package
+from tests.support.source_registry import KEY, PEM
+
+LISTS = ("/names", "/versions")
+
+
+class HexUpstream:
+    def __init__(self, name, vendor):
+        self.name, self.vendor, self.url = name, vendor, ""
+        self.ahead = timedelta()
+        self.files, self.stale, self.statuses = {}, {}, {}
+        """`stale` overrides files as a caching proxy does, and `statuses` overrides both."""
+        self.outage = None
+        """A coroutine function that handles every request instead."""
+        self.requests = Counter()
+        self._releases, self._advisories, self._updated = {}, {}, {}
+
+    def now(self):
+        return SYSTEM_CLOCK.now() + self.ahead
+
+    def settings(self, folder):
+        (folder / "upstream.pem").write_bytes(PEM)
+        return {
+            "upstream_enabled": "true",
+            "upstream_url": self.url,
+            "upstream_public_key_file": str(folder / "upstream.pem"),
+            "upstream_retry_delay": "1",
+            "hexhub_upstream_wait": "60000",
+        }
+
+    def publish(self, name, version, *, age=timedelta(days=30), licenses=("MIT",)):
+        body = package(name, version, licenses=licenses)
+        read, at = tarball.read_metadata(body), self.now() - age
+        self._releases.setdefault(name, {})[version] = wire.RegistryRelease(
+            version, read.inner_checksum, read.outer_checksum, published_at=at
+        )
+        self.files[f"/tarballs/{name}-{version}.tar"] = body
+        self.files[f"/docs/{name}-{version}.tar.gz"] = docs()
+        self._updated[name] = max(at, self._updated.get(name, at))
+        self._build(name)
+
+    def remove(self, name, version):
+        del self._releases[name][version]
+        del self.files[f"/tarballs/{name}-{version}.tar"]
+        del self.files[f"/docs/{name}-{version}.tar.gz"]
+        dates = [each.published_at for each in self._releases[name].values()]
+        self._updated[name] = max(dates) if self.vendor and dates else self.now()
+        self._build(name)
+
+    def retire(self, name, version, reason=wire.RetirementReason.SECURITY):
+        """A `reason` of None reverses a retirement."""
+        retired = None if reason is None else wire.Retired(reason, "do not use")
+        self._releases[name][version] = replace(self._releases[name][version], retired=retired)
+        self._build(name, lists=False)
+
+    def set_advisories(self, name, version, *severities):
+        self._advisories[name, version] = [
+            wire.Advisory(f"GHSA-{name}-{version}-{each.name}", "a flaw", "", "", each)
+            for each in severities
+        ]
+        self._build(name)
+
+    def freeze(self, *paths):
+        """Keep serving the current content of these files."""
+        self.stale |= {path: self.files[path] for path in paths if path in self.files}
+
+    def _entry(self, name):
+        releases, advisories = [], []
+        for version, release in sorted(self._releases[name].items()):
+            own = self._advisories.get((name, version), [])
+            indexes = tuple(range(len(advisories), len(advisories) + len(own)))
+            advisories += own
+            date = None if self.vendor else release.published_at
+            releases.append(replace(release, advisory_indexes=indexes, published_at=date))
+        return wire.RegistryPackage(name, self.name, tuple(releases), tuple(advisories))
+
+    def _build(self, name, *, lists=True):
+        self.files[f"/packages/{name}"] = wire.seal(wire.encode_package(self._entry(name)), KEY)
+        if not self._releases[name]:
+            del self.files[f"/packages/{name}"], self._releases[name]
+        if lists:
+            self.build_lists()
+
+    def build_lists(self):
+        entries = [self._entry(name) for name in sorted(self._releases)]
+        names = [wire.NamesEntry(each.name, self._updated[each.name]) for each in entries]
+        versions = [
+            wire.VersionsEntry(
+                each.name,
+                tuple(one.version for one in each.releases),
+                tuple(at for at, one in enumerate(each.releases) if one.retired),
+                tuple(at for at, one in enumerate(each.releases) if one.advisory_indexes),
+            )
+            for each in entries
+        ]
+        self.files["/names"] = wire.seal(wire.encode_names(self.name, names), KEY)
+        self.files["/versions"] = wire.seal(wire.encode_versions(self.name, versions), KEY)
+
+    async def respond(self, request):
+        self.requests[request.path] += 1
+        if self.outage is not None:
+            return await self.outage(request)
+        body = self.stale.get(request.path) or self.files.get(request.path)
+        if body is None or request.path in self.statuses:
+            return Response(status=self.statuses.get(request.path, 404))
+        etag = f'"{sha256(body).hexdigest()}"'
+        if request.headers.get("If-None-Match") == etag:
+            return Response(status=304)
+        return Response(body=body, headers={"ETag": etag})
+
+
+@asynccontextmanager
+async def serving(name="hexpm", *, vendor=False):
+    upstream = HexUpstream(name, vendor)
+    runner = ServerRunner(Server(upstream.respond), shutdown_timeout=0.1)
+    await runner.setup()
+    await TCPSite(runner, "127.0.0.1", 0).start()
+    upstream.url = f"http://127.0.0.1:{runner.addresses[0][1]}"
+    try:
+        yield upstream
+    finally:
+        await runner.cleanup()
