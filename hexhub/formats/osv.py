@@ -13,13 +13,11 @@ from datetime import UTC, datetime
 import msgspec
 
 from hexhub.errors import Malformed
-from hexhub.formats import cvss_score, osv_ranges, text_file
+from hexhub.formats import cvss_score, osv_ranges, package_urls, text_file
 from hexhub.formats.osv_ranges import Range
+from hexhub.formats.package_urls import PackageName
 
 ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
-NAME = re.compile(r"(?:([a-z0-9_-]{1,128})/)?([a-z][a-z0-9_]{0,127})")
-PURL = re.compile(rf"pkg:hex/{NAME.pattern}(?:[@?#].*)?")
-PUBLIC = "hexpm"
 SUMMARY_LENGTH_MAX = 500
 URL_LENGTH_MAX = 2_000
 LIST_MAX = 200
@@ -56,6 +54,8 @@ class Affected:
     package: str
     ranges: tuple[Range, ...] = ()
     versions: tuple[str, ...] = ()
+    location: str | None = None
+    """The purl's `repository_url`, which only the hub can resolve to a repository."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -192,7 +192,7 @@ def read(value: object) -> Vulnerability:
     packages = [(one, name) for one in listed if (name := _package(one.get("package"), problems))]
     if len(packages) > PACKAGES_MAX:
         raise Malformed(f"{id}: more than {PACKAGES_MAX:,} affected packages")
-    affected = tuple(_affected(one, *name, problems) for one, name in packages)
+    affected = tuple(_affected(one, name, problems) for one, name in packages)
     rated = _highest_rating([value, *(one for one, _ in packages)], problems if packages else [])
     vector, score, rating = rated or (None, None, None)
     entry = Vulnerability(
@@ -287,8 +287,8 @@ def _references(value: object) -> tuple[tuple[str, str], ...]:
     return tuple(found)
 
 
-def _package(value: object, problems: list[str]) -> tuple[str, str] | None:
-    """Repository and name of a Hex package. The namespace of a purl is an organization."""
+def _package(value: object, problems: list[str]) -> PackageName | None:
+    """The Hex package that an entry names."""
     if not isinstance(value, dict):
         if value is not None:  # entries about a Git repository have no package
             problems.append("package must be an object")
@@ -296,20 +296,20 @@ def _package(value: object, problems: list[str]) -> tuple[str, str] | None:
     ecosystem, purl, name = (
         str(value.get(field) or "").strip().lower() for field in ("ecosystem", "purl", "name")
     )
-    if ecosystem.partition(":")[0] not in ("hex", "hexpm", "hex.pm") and purl[:8] != "pkg:hex/":
+    if (
+        ecosystem.partition(":")[0] not in ("hex", "hexpm", "hex.pm")
+        and purl[:8] != package_urls.PREFIX
+    ):
         if ecosystem in ("", "elixir", "erlang", "gleam", "mix") and not purl:
             problems.append(f"{name!r:.60} is ignored: the ecosystem must be Hex")
         return None
-    match = PURL.fullmatch(purl) or NAME.fullmatch(name)
-    if match is None:
+    found = package_urls.parse(str(value.get("purl") or "").strip(), name)
+    if found is None:
         problems.append(f"{name or purl!r:.60} is not a valid package name")
-        return None
-    return match[1] or PUBLIC, match[2]
+    return found
 
 
-def _affected(
-    value: dict[object, object], repository: str, name: str, problems: list[str]
-) -> Affected:
+def _affected(value: dict[object, object], package: PackageName, problems: list[str]) -> Affected:
     own: list[str] = []
     ranges: list[Range] = []
     for one in _required_objects(value.get("ranges"), "ranges", own):
@@ -328,5 +328,7 @@ def _affected(
             own.append(f"cannot read the version {text!r:.60}")
     if not ranges and not versions:
         own.append("no affected version is listed, so no release matches")
-    problems += (f"{name}: {each}" for each in own)
-    return Affected(repository, name, tuple(ranges), tuple(versions))
+    problems += (f"{package.name}: {each}" for each in own)
+    return Affected(
+        package.repository, package.name, tuple(ranges), tuple(versions), package.location
+    )

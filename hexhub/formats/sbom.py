@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from hexhub.formats import license_terms, spdx
+from hexhub.formats import license_terms, package_urls, spdx
 from hexhub.formats.control_characters import without_controls
 
 CYCLONEDX_VERSIONS = ("1.6", "1.7")
@@ -33,8 +33,9 @@ UNKNOWN = "NOASSERTION"
 class Component:
     """A dependency. `repository` is None if it is not a Hex package.
 
-    `hub` is the URL of the hub that hosts it. `needs` are the names of its dependencies. `needs`
-    and `direct` are None, and `licenses` is empty, when unknown.
+    `hub` is the URL of the hub that hosts it, and `upstream` that of its named upstream. `needs` are
+    the names of its dependencies. `needs` and `direct` are None, and `licenses` is empty, when
+    unknown.
     """
 
     repository: str | None
@@ -48,6 +49,7 @@ class Component:
     commit: str | None = None
     needs: Sequence[str] | None = None
     direct: bool | None = None
+    upstream: str | None = None
 
     @property
     def purl(self) -> str:
@@ -56,9 +58,10 @@ class Component:
             text = f"pkg:generic/{quote(self.name, safe='')}"
             text += f"@{quote(self.version, safe=':')}" if self.version else ""
             return f"{text}?vcs_url={quote(self.url, safe=':/')}" if self.url else text
-        namespace = "" if self.repository == "hexpm" else f"{quote(self.repository, safe='')}/"
-        text = f"pkg:hex/{namespace}{quote(self.name, safe='')}@{quote(self.version, safe=':')}"
-        return f"{text}?repository_url={quote(self.hub, safe=':/')}" if self.hub else text
+        if self.upstream:
+            upstream = (self.repository, self.upstream)
+            return package_urls.build_for_upstream(upstream, self.name, self.version)
+        return package_urls.build(self.repository, self.name, self.version, url=self.hub)
 
 
 @dataclass(frozen=True, slots=True)

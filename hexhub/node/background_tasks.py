@@ -77,7 +77,9 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield from empty_hub.tasks(hub)
     yield from storage_tasks.configured(hub, config)
     if config.advisories_url is not None and not config.offline:
-        yield AdvisoryFeed(hub.node, config.advisories_url, now, config.upstream_ca_file).task()
+        yield AdvisoryFeed(
+            hub.node, config.advisories_url, now, config.upstream_ca_file, hub.url
+        ).task()
     if hub.node.clustered:
         streams, members = hub.node.streams, hub.node.members
         yield LimitExchange(streams, config.node_name, members, hub.limits).task()

@@ -23,6 +23,8 @@ class AffectedPackage(Value, kw_only=True):
     versions: tuple[str, ...] = ()
     moved_from: str | None = None
     """For an entry that a package move added, the repository that the OSV record names."""
+    location: str | None = None
+    """The `repository_url` in the OSV record, without its scheme and credentials."""
 
 
 class Reference(Value, kw_only=True):

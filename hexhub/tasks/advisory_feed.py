@@ -37,12 +37,18 @@ class AdvisoryFeed:
     """Downloads and imports an OSV export. `ca_file` adds trusted certificate authorities."""
 
     def __init__(
-        self, node: Node, url: str, now: Callable[[], datetime], ca_file: Path | None = None
+        self,
+        node: Node,
+        url: str,
+        now: Callable[[], datetime],
+        ca_file: Path | None = None,
+        hub_url: str = "",
     ) -> None:
         self._node = node
         self._url = url
         self._now = now
         self._ca_file = ca_file
+        self._hub_url = hub_url
 
     def task(self) -> Task:
         """Return the task that fetches the advisory feed at startup and then daily."""
@@ -78,7 +84,9 @@ class AdvisoryFeed:
         changed = 0
         for batch in batches:
             changed += len(
-                await self._node.store.transact(advisories.put, FEED, batch, self._now())
+                await self._node.store.transact(
+                    advisories.put, FEED, batch, self._now(), self._hub_url
+                )
             )
         return changed
 

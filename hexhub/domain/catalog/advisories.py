@@ -18,13 +18,14 @@ from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, mail_queue
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Malformed
-from hexhub.formats import osv, registry as wire
+from hexhub.formats import osv, package_urls, registry as wire
 from hexhub.formats.version import SortKey, sort_key
 from hexhub.schema import (
     PUBLIC,
     Advisory,
     AdvisoryRange,
     AffectedPackage,
+    NamedUpstream,
     Package,
     Reference,
     Release,
@@ -38,18 +39,25 @@ VERSIONS_MAX = 10
 """The maximum number of versions listed in an email."""
 REFERENCE_PRIORITY = ("ADVISORY", "REPORT", "WEB", "ARTICLE")
 """Reference types in order of preference."""
+REASSIGNED_SIZE_MAX = 256 * 1024
+"""Keeps the transaction that adds an upstream small. The next import reassigns the remainder."""
 
 
 def put(
-    tx: Transaction, origin: Origin, entries: Sequence[osv.Vulnerability], now: datetime
+    tx: Transaction,
+    origin: Origin,
+    entries: Sequence[osv.Vulnerability],
+    now: datetime,
+    hub_url: str = "",
 ) -> list[str]:
     """Store advisories. Returns the ids of those that are new or changed."""
     changed: list[str] = []
     touched: set[tuple[str, str]] = set()
+    upstreams = [(row.name, row.url) for row in tx.scan(NamedUpstream)]
     updates: list[tuple[Advisory, Advisory | None]] = []
     for entry in entries:
         before = tx.get(Advisory, entry.id)
-        row = _updated(before, entry)
+        row = _updated(before, _resolved(entry, before, upstreams, hub_url))
         if row is None or row == before:
             continue
         tx.put(row)
@@ -57,10 +65,7 @@ def put(
         updates.append((row, before))
         for one in (*row.affected, *(before.affected if before else ())):
             touched.add((one.repository, one.package))
-    for repository, name in touched:
-        package = tx.get(Package, repository, name)
-        if package is not None:
-            tx.put(packages.with_changes(package, now))
+    _touch(tx, touched, now)
 
     @cache
     def active_releases(repository: str, name: str) -> list[Release]:
@@ -72,6 +77,60 @@ def put(
     if changed:
         audit.record(tx, origin, "advisory.import", {"ids": changed}, now)
     return changed
+
+
+def _touch(tx: Transaction, names: Iterable[tuple[str, str]], now: datetime) -> None:
+    for repository, name in names:
+        package = tx.get(Package, repository, name)
+        if package is not None:
+            tx.put(packages.with_changes(package, now))
+
+
+def _resolved(
+    entry: osv.Vulnerability,
+    before: Advisory | None,
+    upstreams: Sequence[package_urls.Upstream],
+    hub_url: str,
+) -> osv.Vulnerability:
+    """Assign each affected package to the repository at its `repository_url`."""
+    # A record still names the earlier URL of a vendor that moved.
+    known = {*upstreams} | {
+        (one.repository, one.location)
+        for one in (before.affected if before else ())
+        if one.location and one.repository != PUBLIC and one.moved_from is None
+    }
+
+    @cache
+    def repositories(location: str) -> list[str]:
+        return package_urls.repositories_at(location, known, hub_url)
+
+    affected = (
+        replace(one, repository=repository)
+        for one in entry.affected
+        for repository in (repositories(one.location) if one.location else [one.repository])
+    )
+    return replace(entry, affected=tuple(affected))
+
+
+def assign_to_upstream(tx: Transaction, upstream: NamedUpstream, now: datetime) -> None:
+    """Reassign the entries that were imported before the upstream had its URL."""
+    known = [(upstream.name, upstream.url)]
+
+    def assigned(one: AffectedPackage) -> Iterator[AffectedPackage]:
+        is_named = one.location and package_urls.repositories_at(one.location, known) != [PUBLIC]
+        if is_named and one.moved_from is None:
+            yield msgspec.structs.replace(one, repository=upstream.name)
+        if not is_named or one.repository != PUBLIC:
+            yield one
+
+    size_max = tx.size + REASSIGNED_SIZE_MAX
+    for row in list_all(tx):
+        affected = tuple(dict.fromkeys(each for one in row.affected for each in assigned(one)))
+        if set(affected) != set(row.affected) and tx.size < size_max:
+            tx.put(msgspec.structs.replace(row, affected=affected))
+            _touch(
+                tx, {(one.repository, one.package) for one in {*row.affected} - {*affected}}, now
+            )
 
 
 def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | None:
@@ -169,6 +228,7 @@ def _row(entry: osv.Vulnerability) -> Advisory:
                     for each in one.ranges
                 ),
                 versions=one.versions,
+                location=one.location,
             )
             for one in entry.affected
         ),

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hexhub.domain.core.actors import Actor
-from hexhub.formats import attestation
-from hexhub.formats.sbom import Component
+from hexhub.formats import attestation, package_urls
 from hexhub.schema import Provenance, Release
 
 CI = "ci"
@@ -58,7 +57,7 @@ def statement(release: Release, hub: str) -> bytes | None:
     if build is None or build.kind != CI:
         return None
     sources = repository_url(build) or build.issuer
-    name = Component(release.repository, release.package, release.version, hub=hub).purl
+    name = package_urls.build(release.repository, release.package, release.version, url=hub)
     workflow = {"repository": sources, "path": build.workflow, "ref": build.ref}
     built_from = {"uri": f"git+{sources}" + (f"@{build.ref}" if build.ref else "")}
     return attestation.encode_statement(

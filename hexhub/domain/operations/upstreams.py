@@ -10,6 +10,7 @@ from itertools import takewhile
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.catalog import advisories
 from hexhub.domain.core import audit, cluster_version, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import batches, cached_files, locks
@@ -169,6 +170,8 @@ def save(tx: Transaction, origin: Origin, row: NamedUpstream, now: datetime) -> 
     if row == before:
         return row
     tx.put(row)
+    if before is None or before.url != row.url:
+        advisories.assign_to_upstream(tx, row, now)
     if before is not None and before.organization != row.organization:
         tx.mark_revocation()
     params: audit.Params = {

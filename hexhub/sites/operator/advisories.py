@@ -39,7 +39,7 @@ async def put(call: Call) -> StreamResponse:
     except Malformed as error:
         raise Invalid({"advisories": str(error)}) from None
     changed = await call.hub.store.transact(
-        advisories.put, operator_origin(call), entries, call.now
+        advisories.put, operator_origin(call), entries, call.now, call.hub.url
     )
     return json_response({"read": len(entries), "changed": changed})
 

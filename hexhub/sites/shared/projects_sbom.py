@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import quote, unquote, urlsplit
@@ -14,6 +14,7 @@ from aiohttp.web import Response
 from cluster import View
 from hexhub.derived import time_slices
 from hexhub.domain.core import provenance
+from hexhub.domain.operations import upstreams
 from hexhub.domain.projects import lock_findings
 from hexhub.errors import HubError, Invalid
 from hexhub.formats import git_names, sbom
@@ -61,8 +62,12 @@ async def _bill(call: Call, lock: ProjectLock) -> Bill:
     hub = call.hub
     loaded = await projects_locks.load(hub, lock)
     facts = await hub.lock_check.load(loaded.releases, projects_locks.visibility(call))
+    with hub.store.view() as view:  # another organization's vendors are confidential
+        urls = {row.name: row.url for row in upstreams.of_organization(view, lock.organization)}
     components = await time_slices.read(
-        hub.store, loaded.releases, lambda view, each: _component(hub, view, each, facts[each])
+        hub.store,
+        loaded.releases,
+        lambda view, each: _component(hub, view, each, facts[each], urls),
     )
 
     async def add_licenses(pending: Iterator[tuple[int, LockedRelease]]) -> None:
@@ -89,7 +94,13 @@ async def _bill(call: Call, lock: ProjectLock) -> Bill:
     )
 
 
-def _component(hub: Hub, view: View, each: LockedRelease, facts: RegistryFacts) -> Component:
+def _component(
+    hub: Hub,
+    view: View,
+    each: LockedRelease,
+    facts: RegistryFacts,
+    upstream_urls: Mapping[str, str],
+) -> Component:
     """Describe a release. Registry facts are used only if the locked checksum agrees with them."""
     repository, release = each.organization, facts.release
     if each.checksum == lock_findings.UNVERIFIED_COMMIT:
@@ -105,6 +116,7 @@ def _component(hub: Hub, view: View, each: LockedRelease, facts: RegistryFacts) 
         needs=each.requires,
         direct=each.direct,
         hub=hub.url if facts.own else None,
+        upstream=upstream_urls.get(repository),
     )
     if release is None or lock_findings.checksum_differs(each, release):
         return component
