@@ -16,7 +16,7 @@ from typing import Any
 
 import click
 
-from hexhub.cli import source_requests
+from hexhub.cli import bundle_advisories, source_requests
 from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.mirror import (
     CONCURRENCY,
@@ -131,7 +131,8 @@ def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[st
     _backdate_lists(rows, refreshed)
     removed, facts = (_records(options, query, each) for each in ("removed", "facts"))
     facts = [row for row in facts if row["flags"] or row["listing"]]
-    return {"files": rows, "stale": stale, "removed": removed, "facts": facts}
+    section = {"files": rows, "stale": stale, "removed": removed, "facts": facts}
+    return section | {"advisories": bundle_advisories.export_records(options, query)}
 
 
 def _cached_files(options: Options, query: Mapping[str, str]) -> list[dict[str, Any]]:
@@ -282,6 +283,7 @@ def _import_section(
         if results[-1]["status"] in ("superseded", "removed"):
             superseded |= _subjects_listed_in(row["path"])
     results += _import_facts(options, query, section.facts)
+    results += bundle_advisories.import_records(options, query, section.advisories)
     return results + [_import_removal(options, query, *each) for each in section.removals]
 
 
@@ -315,6 +317,7 @@ class Section:
     removals: list[tuple[str, str, str]]
     facts: list[Any]
     stale: int
+    advisories: object = None
 
 
 def _read_manifest(data: Upload | None) -> tuple[dict[str, Section], list[dict[str, Any]]]:
@@ -346,8 +349,13 @@ def _read_section(section: Any) -> Section:
     }
     removals |= {(row["name"], row["version"]): row["at"] for row in section.get("removed", ())}
     removed = [(name, version, at) for (name, version), at in removals.items()]
-    facts = list(section.get("facts", ()))
-    return Section(sorted(rows, key=_export_order), removed, facts, len(section.get("stale", ())))
+    return Section(
+        sorted(rows, key=_export_order),
+        removed,
+        list(section.get("facts", ())),
+        len(section.get("stale", ())),
+        section.get("advisories"),
+    )
 
 
 def _open_member(

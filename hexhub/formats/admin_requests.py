@@ -100,6 +100,7 @@ ROUTES = {
     "POST /import/retirement": Behavior(idempotent=True),
     # A node replicates new cache entries in batches, so the next request may miss them elsewhere.
     "GET /mirror/kept": Behavior(Scope.NODE_STATE),
+    "GET /mirror/advisories": Behavior(Scope.NODE_STATE),
     "GET /mirror/bytes": Behavior(Scope.NODE_STATE),
     "GET /mirror/stats": Behavior(Scope.NODE_STATE),
     "POST /mirror/bring": Behavior(Scope.NODE_STATE, idempotent=True),
@@ -111,6 +112,7 @@ ROUTES = {
     "GET /mirror/facts": Behavior(Scope.NODE_STATE),
     "POST /mirror/facts": Behavior(Scope.NODE_STATE, idempotent=True),
     "GET /mirror/rejected": Behavior(Scope.NODE_STATE),
+    "POST /mirror/advisories": Behavior(idempotent=True),
     "POST /mirror/resolve": Behavior(idempotent=True),
     "POST /mirror/lists": Behavior(idempotent=True),
     "POST /sources": Behavior(idempotent=True),

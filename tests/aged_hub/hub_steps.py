@@ -157,6 +157,8 @@ async def change_mirror(site: Site) -> None:
     removal = {"name": MIRRORED, "version": "1.3.0", "at": at}
     await site.operator("POST", "/mirror/removed", removal, writes=False)
     assert site.count(s.UpstreamRemoval)
+    exported = {"advisories": [aged.advisory("EXPORTED-1", "jason", fixed="2.0.0")]}
+    await site.operator("POST", "/mirror/advisories", exported)
     await site.form("/admin/upstream", {"wait": "2000"})
     await site.form("/admin/upstream/test", writes=False)
 

@@ -6,7 +6,7 @@ An import touches the affected packages, so that their registry entries and page
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from dataclasses import replace
 from datetime import datetime
 from functools import cache
@@ -19,6 +19,7 @@ from hexhub.domain.core import audit, mail_queue
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Malformed
 from hexhub.formats import osv, package_urls, registry as wire
+from hexhub.formats.osv_ranges import Range
 from hexhub.formats.version import SortKey, sort_key
 from hexhub.schema import (
     PUBLIC,
@@ -77,6 +78,49 @@ def put(
     if changed:
         audit.record(tx, origin, "advisory.import", {"ids": changed}, now)
     return changed
+
+
+def merge(
+    tx: Transaction,
+    origin: Origin,
+    upstream: str,
+    entries: Sequence[osv.Vulnerability],
+    partial: Set[str],
+    now: datetime,
+) -> list[str]:
+    """Like `put`, for records from a mirror export, which cover only one upstream.
+
+    The records whose ids are in `partial` do not cover all of its packages either.
+    """
+    merged = (_merged(tx.get(Advisory, e.id), e, upstream, e.id in partial) for e in entries)
+    return put(tx, origin, list(merged), now)
+
+
+def _merged(
+    before: Advisory | None, entry: osv.Vulnerability, upstream: str, is_partial: bool
+) -> osv.Vulnerability:
+    """Complete an exported record with the stored parts that it does not cover."""
+    affected = [replace(one, repository=upstream, location=None) for one in entry.affected]
+    if before is None or not affected:
+        return replace(entry, affected=tuple(affected), other_ecosystem=False)
+    named = {one.package for one in affected}
+    # A record of the same age corrects nothing, so a package that it lacks was added here.
+    is_complete = not is_partial and entry.modified_at > before.modified_at
+    for one in before.affected:
+        is_covered = one.repository == upstream and (is_complete or one.package in named)
+        may_be_vendors = one.repository == PUBLIC and one.location is not None
+        if one.moved_from is None and (may_be_vendors or not is_covered):
+            ranges = tuple(Range(each.introduced, each.fixed, each.last) for each in one.ranges)
+            affected.append(
+                osv.Affected(one.repository, one.package, ranges, one.versions, one.location)
+            )
+    return replace(
+        entry,
+        summary=before.summary if entry.summary == entry.id else entry.summary,
+        references=entry.references or tuple((each.type, each.url) for each in before.references),
+        # A fixed order, so that repeating an import changes nothing.
+        affected=tuple(sorted(affected, key=lambda one: (one.repository, one.package))),
+    )
 
 
 def _touch(tx: Transaction, names: Iterable[tuple[str, str]], now: datetime) -> None:

@@ -27,17 +27,22 @@ from hexhub.sites.shared.lock_reports import acceptance_json
 routes = Routes(operator_pipeline)
 
 
-@routes.post("/advisories", allow=WRITE)
-@Spec(body={"advisories": list})
-async def put(call: Call) -> StreamResponse:
-    """Store the advisories in `advisories`: all of them, or none when one is invalid."""
+async def read_advisories(call: Call) -> list[osv.Vulnerability]:
+    """Parse `advisories` in the request body. Raises Invalid."""
     given = call.body.get("advisories")
     if not isinstance(given, list):
         raise Invalid({"advisories": "must be a list of OSV objects"})
     try:
-        entries = await asyncio.to_thread(lambda: [osv.read(value) for value in given])
+        return await asyncio.to_thread(lambda: [osv.read(value) for value in given])
     except Malformed as error:
         raise Invalid({"advisories": str(error)}) from None
+
+
+@routes.post("/advisories", allow=WRITE)
+@Spec(body={"advisories": list})
+async def put(call: Call) -> StreamResponse:
+    """Store the advisories in `advisories`: all of them, or none when one is invalid."""
+    entries = await read_advisories(call)
     changed = await call.hub.store.transact(
         advisories.put, operator_origin(call), entries, call.now, call.hub.url
     )

@@ -172,6 +172,8 @@ routes:
   POST /mirror/facts: {imported: int}
   GET /mirror/rejected: [{upstream: str, path: str, reason: str, since: time,
     accepted_at: time|null}]
+  GET /mirror/advisories: {advisories: [object]}
+  POST /mirror/advisories: {read: int, changed: [str]}
   POST /mirror/verify: *file_result
   POST /mirror/evict: [*cached_file]
   GET /mirror/stats: {kept: {"*": {files: int, bytes: int}}, quota: int|null, removed_upstream: int,

@@ -1,11 +1,14 @@
-"""Imported advisories apply to the vendor that their package URL names."""
+"""Imported advisories apply to the vendor that their package URL names, also across an air gap."""
 
 import json
+import tarfile
 
 import pytest
 
+from hexhub.domain.catalog import advisories
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.mirror.test_named_upstreams import MIX_LOCK
+from tests.hexhub.packages import package
 from tests.hexhub.vendors import with_vendor
 from tests.support.locks import mix_lock
 
@@ -72,3 +75,72 @@ async def test_advisory_for_the_purl_in_an_sbom_fails_the_gate(world):
     assert await gate(world) == 200
     await import_advisory(world, component["purl"])
     assert await gate(world) == 422
+
+
+@pytest.fixture
+async def inside(world, upstream_keys):
+    """An offline hub. Both hubs have the vendor, and `world` has cached both packages."""
+    await world.add()
+    await world.fetch()
+    assert (await world.node("mirror", "add", "jason")).code == 0
+    pem = world.folder / "oban.pem"
+    pem.write_text((await world.node("upstream", "public-key", "oban")).out)
+    async with with_vendor(world.folder / "inside", upstream_keys[0], offline="true") as inside:
+        await inside.add("--public-key", str(pem), key=None)
+        yield inside
+
+
+async def export(world, name, *more):
+    file = str(world.folder / name)
+    assert (await world.node("mirror", "export", file, *more)).code == 0
+    return file
+
+
+async def import_export(inside, file):
+    output = await inside.node("mirror", "import", file, "--json")
+    assert output.code == 0, output
+    return [row["status"] for row in json.loads(output.out)["files"] if "advis" in row["path"]]
+
+
+def stored(world):
+    with world.hub.hub.store.view() as view:
+        return advisories.list_all(view)
+
+
+async def test_export_carries_advisories_and_withdrawals_in_any_order(world, inside):
+    await import_advisory(world, "pkg:hex/jason", "pkg:hex/oban/oban_pro")
+    older = await export(world, "older.tar", "--upstream", "oban")
+    assert await import_export(inside, older) == ["fetched"] * 2
+    assert (await gate(inside), await gate(inside, JASON)) == (422, 422)
+    assert stored(inside) == stored(world)
+    assert await import_export(inside, older) == ["had"] * 2
+    await import_advisory(world, modified="2026-03-01T00:00:00Z", withdrawn="2026-03-01T00:00:00Z")
+    for file in (await export(world, "newer.tar"), older):
+        await import_export(inside, file)
+        assert (await gate(inside), await gate(inside, JASON)) == (200, 200)
+
+
+async def test_public_export_names_no_other_package(world, inside):
+    assert (await world.mara.publish(package("vault"), repository="acme")).status == 201
+    hidden = ("acme/vault", "vault", "oban/oban_pro", "paid?repository_url=https://other.example")
+    purls = [f"pkg:hex/{name}" for name in hidden]
+    links = [{"type": "WEB", "url": "https://git.example/oban_pro"}]
+    await import_advisory(world, "pkg:hex/jason", *purls, summary="In Vault", references=links)
+    await import_advisory(world, *purls, id="SECRET-1")
+    with tarfile.open(await export(world, "public.tar")) as archive:
+        text = archive.extractfile("hexhub-mirror.json").read().decode().lower()
+    assert [each for each in ("acme", "vault", "oban", "paid", "secret") if each in text] == []
+    assert (json.loads(text)["format"], len(json.loads(text)["advisories"])) == (1, 1)
+
+
+@pytest.mark.parametrize("is_partial", [False, True])
+async def test_import_replaces_only_the_entries_that_it_covers(world, inside, is_partial):
+    others = ("pkg:hex/acme/core", "pkg:hex/oban/oban_pro")
+    await import_advisory(inside, "pkg:hex/jason", "pkg:hex/unlisted", *others)
+    more = ["pkg:hex/unlisted"] * is_partial
+    await import_advisory(
+        world, "pkg:hex/jason", *more, fixed="1.0.0", modified="2026-03-01T00:00:00Z"
+    )
+    await import_export(inside, await export(world, "public.tar"))
+    expected = ["acme/core", "hexpm/jason", *["hexpm/unlisted"] * is_partial, "oban/oban_pro"]
+    assert (await affected_packages(inside), await gate(inside, JASON)) == (expected, 200)
