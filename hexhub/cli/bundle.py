@@ -16,7 +16,7 @@ from typing import Any
 
 import click
 
-from hexhub.cli import bundle_advisories, source_requests
+from hexhub.cli import bundle_advisories, bundle_entries, source_requests
 from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.mirror import (
     CONCURRENCY,
@@ -72,6 +72,12 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
     is_skipped = (named or sources) and is_public_disabled(options)
     sections = {PUBLIC: {"files": []} if is_skipped else _section(options)}
     sections |= {name: _section(options, name) for name in named}
+    # Not in the manifest, because the name may be withheld.
+    omitted = [
+        row
+        for name, each in sections.items()
+        for row in label_results(name, each.pop("omitted", []))
+    ]
     manifest: dict[str, Any] = {"format": 1, **sections[PUBLIC]}
     if named:
         manifest |= {"format": FORMAT, "upstreams": {name: sections[name] for name in named}}
@@ -108,7 +114,8 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
     if unknown := len(stale) - len(failed):
         click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
     listed = [row | {"reason": row["why"]} for row in stale]
-    show({"files": len(rows), "bytes": size, "stale": listed}, as_json, text)
+    text = bundle_entries.describe_omitted(omitted) + text
+    show({"files": len(rows), "bytes": size, "stale": listed, "omitted": omitted}, as_json, text)
 
 
 def _folder(upstream: str) -> str:
@@ -118,9 +125,13 @@ def _folder(upstream: str) -> str:
 def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[str, Any]]]:
     """Revalidate an upstream's files, and return its part of the manifest."""
     query = upstream_query(upstream)
-    refreshed = _refresh(options, query, _cached_files(options, query))
+    cached = _cached_files(options, query)
+    evicted = bundle_entries.missing_entries(cached)
+    refreshed = _refresh(options, query, sorted(cached + evicted, key=_export_order))
     obsolete = {path for path, result in refreshed.items() if result["status"] == "obsolete"}
+    obsolete -= {row["path"] for row in evicted}  # their tarballs are reported as omitted
     rows = [row for row in _cached_files(options, query) if not _is_obsolete(row, obsolete)]
+    rows, omitted = bundle_entries.omit_unverifiable(rows)
     stale = [
         {"path": row["path"], "checked_at": row["checked_at"], "why": result["why"]}
         for row in rows
@@ -132,7 +143,10 @@ def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[st
     removed, facts = (_records(options, query, each) for each in ("removed", "facts"))
     facts = [row for row in facts if row["flags"] or row["listing"]]
     section = {"files": rows, "stale": stale, "removed": removed, "facts": facts}
-    return section | {"advisories": bundle_advisories.export_records(options, query)}
+    return section | {
+        "omitted": omitted,
+        "advisories": bundle_advisories.export_records(options, query),
+    }
 
 
 def _cached_files(options: Options, query: Mapping[str, str]) -> list[dict[str, Any]]:

@@ -76,9 +76,13 @@ async def resolve(call: Call) -> StreamResponse:
 @routes.post("/mirror/refresh", allow=WRITE)
 @Spec(query=UPSTREAM, body={"path": str})
 async def refresh(call: Call) -> StreamResponse:
-    """Revalidate a cached file with the upstream, and report whether it is current."""
+    """Revalidate a cached file with the upstream, and report whether it is current.
+
+    An evicted registry entry is fetched again if its package has cached tarballs.
+    """
     mirror, path = require_mirror(call), str(call.body.get("path"))
-    if mirror.copies.get(path) is None:
+    entry = resource_path.parse(path) if path.startswith("packages/") else None
+    if mirror.copies.get(path) is None and not (entry and mirror.copies.tarballs(entry.name)):
         return json_response(asdict(FileResult(path, "obsolete", "it is no longer cached")))
     return json_response(asdict(await cache_export.refresh(mirror, path)))
 

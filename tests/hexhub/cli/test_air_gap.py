@@ -512,3 +512,24 @@ async def test_quota_evicts_nothing_that_cannot_be_fetched_again(world):
         mirror.quota = 1
         await mirror._enforce_quota()
         assert list(mirror.copies.tarballs("oak")) == remaining
+
+
+@pytest.mark.parametrize("upstream", ["unchanged", "unreachable", "removed", "partly removed"])
+@pytest.mark.parametrize("more", [(), ("--with-docs",)])
+async def test_export_after_an_entry_was_evicted_can_be_imported(world, upstream, more):
+    for version in ("1.0.0", "0.9.0"):
+        await world.publish("oak", version)
+    await world.author.post("/api/packages/oak/releases/1.0.0/docs", data=docs())
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak", *more)
+    await succeed(outside, "evict", "--path", "packages/oak")
+    if upstream == "unreachable":
+        world.between.fault = "reset"
+    for version in {"removed": ("1.0.0", "0.9.0"), "partly removed": ("1.0.0",)}.get(upstream, ()):
+        world.advance()
+        await world.remove("oak", version)
+    file, tarball = str(world.folder / "export.tar"), "tarballs/oak-1.0.0.tar"
+    omitted = [row["path"] for row in (await succeed(outside, "export", file))["omitted"]]
+    imported = statuses(await succeed(inside, "import", file))
+    assert (imported.get(tarball) == "fetched") == (upstream == "unchanged")
+    assert omitted == ([tarball] if upstream in ("unreachable", "removed") else [])
