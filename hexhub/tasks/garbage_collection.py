@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -10,6 +12,11 @@ import structlog
 
 from cluster import Node
 from hexhub.derived import table_scans
+from hexhub.domain.operations import cached_files
+from hexhub.errors import HubError, Malformed
+from hexhub.formats import envelope, registry_chunks
+from hexhub.mirror.verification import PAYLOAD_SIZE_MAX, RESOURCE_SIZE_MAX
+from hexhub.schema import PUBLIC, CachedFile, NamedUpstream
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import DeletionRefused, Ownership
@@ -38,10 +45,11 @@ class Plan:
     @property
     def implausible(self) -> bool:
         """Whether the tables more likely do not describe this storage."""
-        count = len(self.garbage)
-        if count and not self.in_use:
-            return True
-        return count > SMALL_SWEEP and count > SHARE_MAX * self.stored
+        return bool(self.garbage and not self.in_use) or self.exceeds_limit(len(self.garbage))
+
+    def exceeds_limit(self, count: int) -> bool:
+        """Whether `count` objects would be too many if they were all the garbage."""
+        return count > SMALL_SWEEP and count > SHARE_MAX * (self.stored - len(self.garbage) + count)
 
 
 class GarbageCollector:
@@ -53,6 +61,8 @@ class GarbageCollector:
         self._storage = storage
         self.ownership = ownership
         self._halted: str | None = None
+        self._not_lists: set[bytes] = set()
+        """Objects that a halted sweep has read, so that it does not read them every hour."""
         self.deleted = 0
 
     @property
@@ -99,7 +109,7 @@ class GarbageCollector:
             return 0
         await self._node.store.barrier()  # stale tables lack the newest references
         plan = await self.plan(older_than_s)
-        if scheduled and plan.implausible:
+        if scheduled and plan.implausible and not await self._is_explained_by_lists(plan):
             self._halted = f"a sweep would delete {len(plan.garbage)} of {plan.stored} objects"
             structlog.get_logger().error("garbage collection halted", reason=self._halted)
             return 0
@@ -108,10 +118,58 @@ class GarbageCollector:
         deleted = await self._storage.sweep(plan.keep, older_than_s=age_s, applied=plan.applied)
         if deleted or not plan.implausible:
             self._halted = None
+            self._not_lists.clear()
         if deleted:
             self.deleted += deleted
             structlog.get_logger().info("deleted unreferenced objects", deleted=deleted)
         return deleted
+
+    async def _is_explained_by_lists(self, plan: Plan) -> bool:
+        """Whether a plan is within the safety limit without the upstream lists that were replaced.
+
+        Each change of an upstream's `names` or `versions` leaves an object behind. After a pause
+        in sweeping, these can outnumber everything else.
+        """
+        upstreams = await self._upstreams_with_stored_lists()
+        if not plan.in_use or not upstreams:
+            return False
+        others = 0
+        for position, (checksum, size, _) in enumerate(plan.garbage):
+            if not plan.exceeds_limit(others + len(plan.garbage) - position):
+                break
+            others += await self._upstream_of_list(checksum, size) not in upstreams
+            if plan.exceeds_limit(others):
+                return False
+        return True
+
+    async def _upstreams_with_stored_lists(self) -> set[str]:
+        """A list counts as replaced only if the tables reference a successor in this storage."""
+        with self._node.store.view() as view:
+            current = [
+                (name, row.checksum)
+                for name in (PUBLIC, *(each.name for each in view.scan(NamedUpstream)))
+                for path in ("names", "versions")
+                if (row := view.get(CachedFile, cached_files.row_key(name, path)))
+            ]
+        found = set()
+        for name, checksum in current:
+            with suppress(HubError, OSError):
+                await self._storage.open(checksum)
+                found.add(name)
+        return found
+
+    async def _upstream_of_list(self, checksum: bytes, size: int) -> str | None:
+        """Return the repository whose list an object is; None for any other or unreadable object."""
+        if size > RESOURCE_SIZE_MAX or checksum in self._not_lists:
+            return None
+        try:
+            body = await (await self._storage.open(checksum)).read()
+            return await asyncio.to_thread(_repository_of_list, body)
+        except Malformed:
+            self._not_lists.add(checksum)
+        except (HubError, OSError):
+            pass
+        return None
 
     async def run_scheduled(self) -> None:
         """Delete unreferenced objects past the grace period. A refusal is only logged."""
@@ -119,3 +177,9 @@ class GarbageCollector:
             await self.sweep(GRACE_S, scheduled=True)
         except DeletionRefused as refusal:  # reported as the ownership state, not as a task failure
             structlog.get_logger().warning("garbage collection skipped", reason=str(refusal))
+
+
+def _repository_of_list(body: bytes) -> str:
+    """Raises Malformed unless `body` has the format of `names` or `versions`."""
+    payload = envelope.read_unverified(body, size_max=PAYLOAD_SIZE_MAX)
+    return registry_chunks.scan(payload, lambda name, start, stop: None)

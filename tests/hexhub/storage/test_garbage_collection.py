@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from hexhub.formats import envelope, registry
 from hexhub.schema import Release
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.s3 import S3Storage
@@ -27,6 +28,7 @@ from tests.hexhub.storage.maintenance import (
 )
 from tests.hexhub.storage.test_s3 import settings
 from tests.support.polling import eventually
+from tests.support.source_registry import KEY
 
 
 async def test_scheduled_sweep_deletes_only_old_unreferenced_objects(pair):
@@ -105,6 +107,44 @@ async def test_implausible_sweep_halts_until_an_operator_runs_it(tmp_path, publi
         assert f"bad: halted: a sweep would delete {unreferenced} of" in await doctor(node)
         assert (await node("storage", "sweep")).out.splitlines()[-1] == f"{unreferenced} deleted"
         assert await metric(node.hub, "hexhub_storage_gc_halted") == 0
+
+
+@pytest.mark.parametrize(
+    ("repository", "others", "has_current", "halts"),
+    [
+        ("hexpm", 10, True, False),
+        ("hexpm", 11, True, True),
+        ("hexpm", 0, False, True),
+        ("unknown", 0, True, True),
+    ],
+)
+async def test_replaced_lists_do_not_count_toward_the_safety_limit(
+    pair, repository, others, has_current, halts
+):
+    hub, mirror, folder = pair.hub, pair.hub.hub.mirror, pair.hub.folder / "data/storage"
+    await publish(hub, "acorn")
+    await pair.publish("oak", "1.0.0")
+    for path in ("/names", "/versions"):
+        current = (await pair.get(path)).body
+        await eventually(lambda: not mirror.mirrored.under_way)
+        await mirror.copies.flush()
+        if not has_current:
+            path_of(folder, current).unlink()
+    used = list(folder.glob("??/*"))
+    garbage = [plant(folder, docs() + bytes([number])) for number in range(others)]
+    for number in range(15):
+        names = registry.encode_names(repository, [registry.NamesEntry(f"p{number}")])
+        versions = registry.encode_versions(
+            repository, [registry.VersionsEntry(f"p{number}", ("1.0.0",))]
+        )
+        garbage += [plant(folder, envelope.seal(each, KEY)) for each in (names, versions)]
+    backdate(folder)
+
+    await run_task(hub, "storage_sweep")
+
+    assert {path.exists() for path in garbage} == {halts}
+    assert all(path.exists() for path in used)
+    assert await metric(hub, "hexhub_storage_gc_halted") == halts
 
 
 async def test_object_uploaded_again_after_the_listing_is_kept(tmp_path, s3_server, monkeypatch):
