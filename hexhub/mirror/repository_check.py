@@ -30,7 +30,10 @@ PACKAGES_TRIED = 3
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The result of a test. `field` names the setting that is probably wrong."""
+    """The result of a test. `field` names the setting that is probably wrong.
+
+    With the status `ok`, `field` is `key` if the license covers only older releases.
+    """
 
     status: Literal["ok", "failed", "unreachable", "skipped"]
     message: str
@@ -43,13 +46,17 @@ class _Failure(Exception):
         self.field = field
 
 
+class _TarballsRefused(_Failure):
+    """The upstream served a package's registry entry, but none of the tarballs that were tried."""
+
+
 async def run(upstream: Upstream, key: RSAPublicKey, packages: Sequence[str]) -> Outcome:
     """Verify a registry entry and a tarball of one of `packages`, or else of a listed package."""
     if upstream.settings.offline:
         return Outcome("skipped", "not tested, because the mirror is offline or paused")
     try:
         async with asyncio.timeout(TIMEOUT_S):
-            return Outcome("ok", await _verify_any(upstream, key, packages))
+            return await _verify_any(upstream, key, packages)
     except _Failure as failure:
         return Outcome("failed", str(failure), failure.field)
     except Unreachable as error:
@@ -58,11 +65,13 @@ async def run(upstream: Upstream, key: RSAPublicKey, packages: Sequence[str]) ->
         return Outcome("unreachable", f"no complete response within {TIMEOUT_S:.0f} seconds", "url")
 
 
-async def _verify_any(upstream: Upstream, key: RSAPublicKey, packages: Sequence[str]) -> str:
-    failures = []
+async def _verify_any(upstream: Upstream, key: RSAPublicKey, packages: Sequence[str]) -> Outcome:
+    failures: list[_Failure] = []
     for name in islice(dict.fromkeys(packages or await _listed(upstream, key)), PACKAGES_TRIED):
         try:
-            return await _verify_release(upstream, key, name)
+            return await _verify_package(upstream, key, name)
+        except _TarballsRefused as failure:
+            failures.append(failure)
         except KeyRejected as error:
             failures.append(_key_failure(upstream, f"status {error.status}"))
         except AccessDenied:
@@ -104,7 +113,7 @@ async def _listed(upstream: Upstream, key: RSAPublicKey) -> list[str]:
     return valid
 
 
-async def _verify_release(upstream: Upstream, key: RSAPublicKey, name: str) -> str:
+async def _verify_package(upstream: Upstream, key: RSAPublicKey, name: str) -> Outcome:
     def read(fetched: Fetched) -> wire.RegistryPackage:
         package = wire.decode_package(_payload(fetched, key))
         _require_name(upstream, package.repository)
@@ -113,7 +122,37 @@ async def _verify_release(upstream: Upstream, key: RSAPublicKey, name: str) -> s
     package = await _fetch(upstream, f"packages/{name}", read, verification.RESOURCE_SIZE_MAX)
     if not package.releases:
         raise NotFound
-    release = package.releases[-1]
+    # A license often ends at a date or a major version, so the attempts span the history.
+    last, refused = len(package.releases) - 1, ""
+    for position in dict.fromkeys((last, max(last - 1, 0), last // 2, 0)):
+        release = package.releases[position]
+        try:
+            await _verify_tarball(upstream, name, package, release)
+        except (AccessDenied, KeyRejected) as error:
+            status = error.status if isinstance(error, KeyRejected) else 403
+            if status == 401:
+                raise
+            refused = (
+                refused
+                or f"lists {name} {release.version} but refused its tarball (status {status})"
+            )
+            continue
+        verified = f"downloaded and verified {name} {release.version}"
+        if not refused:
+            return Outcome("ok", verified)
+        note = f"the upstream {refused}, so the license may not cover that release"
+        return Outcome("ok", f"{verified}; {note}", "key")
+    cause = (
+        "the license does not cover this package or has expired, or the key is wrong"
+        if upstream.settings.auth_key
+        else "the upstream requires a key"
+    )
+    raise _TarballsRefused("key", f"the upstream {refused}: {cause}")
+
+
+async def _verify_tarball(
+    upstream: Upstream, name: str, package: wire.RegistryPackage, release: wire.RegistryRelease
+) -> None:
     path = f"tarballs/{name}-{release.version}.tar"
     if package.name != name or resource_path.parse(path) is None:
         raise _Failure("url", f"the upstream returned an invalid registry entry for {name}")
@@ -122,7 +161,6 @@ async def _verify_release(upstream: Upstream, key: RSAPublicKey, name: str) -> s
         raise _Failure("url", "the registry has no outer checksums, so tarballs are unverifiable")
     if checksum != release.outer_checksum:
         raise _Failure("url", f"{path} does not match its checksum in the signed registry")
-    return f"downloaded and verified {name} {release.version}"
 
 
 def _payload(fetched: Fetched, key: RSAPublicKey) -> bytes:

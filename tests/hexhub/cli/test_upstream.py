@@ -12,6 +12,7 @@ from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
 from tests.hexhub.mirror.test_named_upstreams import MIX_LOCK, REBAR_LOCK
+from tests.hexhub.packages import package
 from tests.hexhub.vendors import ENTRY, LICENSE, PRO, TARBALL, vendor_registry, with_vendor
 from tests.support.source_registry import FINGERPRINT, PEM
 
@@ -49,6 +50,22 @@ async def test_add_explains_each_mistake_and_stores_nothing(world):
         output = await world.try_add(*more, **changes)
         assert (output.code, expected in output.err) == (5, True), output
     assert await value(world.node, "upstream", "list") == []
+
+
+@pytest.mark.parametrize("status", [402, 403])
+@pytest.mark.parametrize(("covered", "verified"), [(9, 8), (6, 4), (1, 0), (0, None)])
+async def test_add_explains_a_license_that_excludes_releases(world, status, covered, verified):
+    for minor in range(10):
+        world.vendor.add(package("oban_pro", f"1.{minor}.0"))
+        if minor >= covered:
+            world.vendor.statuses[f"/tarballs/oban_pro-1.{minor}.0.tar"] = status
+    world.vendor.build()
+    output = await world.try_add()
+    refusal = f"lists oban_pro 1.9.0 but refused its tarball (status {status})"
+    assert refusal in output.out + output.err
+    assert output.code == (5 if verified is None else 0)
+    assert verified is None or f"verified oban_pro 1.{verified}.0" in output.out
+    assert world.vendor.count("/tarballs/") <= 4
 
 
 async def test_add_is_refused_while_a_member_is_not_upgraded(world, monkeypatch):
