@@ -10,6 +10,7 @@ import click
 import msgspec
 
 from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.package import withheld_warning
 from hexhub.config import hub_config_files
 from hexhub.errors import Malformed
 from hexhub.formats import hub_config_file, rule_names
@@ -78,7 +79,8 @@ def apply(
 def show_changes(changes: list[dict[str, Any]], as_json: bool) -> None:
     """Print the result of `apply`."""
     lines = [_line(each) for each in changes] or ["nothing to change"]
-    show(changes, as_json, "\n".join(lines))
+    withheld = sorted({name for each in changes for name in each.get("withholds", ())})
+    show(changes, as_json, "\n".join(lines) + withheld_warning({"withholds": withheld}))
 
 
 def _line(change: dict[str, Any]) -> str:

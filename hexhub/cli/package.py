@@ -54,10 +54,10 @@ def package_allow(options: Options, name: str, wins: str | None, as_json: bool) 
         text += (
             f"\nwarning: the exception for {other}/{package_name} keeps the upstream package served"
         )
-    show(value, as_json, text + _withheld_warning(value))
+    show(value, as_json, text + withheld_warning(value))
 
 
-def _withheld_warning(value: Mapping[str, Any]) -> str:
+def withheld_warning(value: Mapping[str, Any]) -> str:
     """Name the cached packages that a change withholds. A hub before 0.5.0 reports none."""
     names = ", ".join(value.get("withholds", ()))
     return names and (
@@ -76,7 +76,7 @@ def package_disallow(options: Options, name: str, as_json: bool) -> None:
     value = options.request(
         "DELETE", f"/names/allowed/{quote_segment(repository)}/{quote_segment(package_name)}"
     )
-    show(value, as_json, f"{name} is no longer allowed" + _withheld_warning(value))
+    show(value, as_json, f"{name} is no longer allowed" + withheld_warning(value))
 
 
 @package.command("allowed")
@@ -112,7 +112,7 @@ def _state(conflict: Mapping[str, str]) -> str:
 def package_reserve(options: Options, pattern: str, as_json: bool) -> None:
     """Reserve a name pattern, so that it is never fetched from the upstream."""
     value = options.request("POST", "/names/reserved", body={"pattern": pattern})
-    show(value, as_json, f"{pattern} is reserved" + _withheld_warning(value))
+    show(value, as_json, f"{pattern} is reserved" + withheld_warning(value))
 
 
 @package.command("release")

@@ -330,7 +330,7 @@ def serialize_change(change: Change) -> dict[str, Any]:
         "part": steps.title(change.kind, change.name),
         "before": change.before,
         "after": change.after,
-    }
+    } | ({"withholds": list(change.withholds)} if change.withholds else {})
 
 
 def _prunes(view: View, wanted: dict[str, Parts]) -> Iterator[Prune]:

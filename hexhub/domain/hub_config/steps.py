@@ -34,6 +34,8 @@ class Change:
     name: Name
     before: Any = None
     after: Any = None
+    withholds: tuple[str, ...] = ()
+    """For a reserved name: the cached upstream packages that are no longer served."""
 
 
 class CurrentItems:

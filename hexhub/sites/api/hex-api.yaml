@@ -190,6 +190,11 @@ paths:
                           type: string
                         before: {}
                         after: {}
+                        withholds:
+                          description: The cached upstream packages that a reserved name withholds.
+                          type: array
+                          items:
+                            type: string
                       required:
                       - sign
                       - part

@@ -123,7 +123,7 @@ routes:
   POST /hooks/{id}/deliveries/{delivery}/redeliver: *delivery
   GET /health/{check}: {status: int, body: object}
   GET /setup: object
-  PUT /setup: [{sign: str, part: str, before: any, after: any}]
+  PUT /setup: [{sign: str, part: str, before: any, after: any, withholds~: [str]}]
   GET /setup/file: object|null
   GET /whoami: {username: str, permission: str, credential: str, name: str|null,
     expires_at: time|null, url: str, node: str, version: str}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 
@@ -20,15 +20,18 @@ from hexhub.domain.hub_config.config_items import Parts
 from hexhub.domain.hub_config.hub_config import PlanRollback, TooManyChanges
 from hexhub.domain.hub_config.steps import Change, Step
 from hexhub.domain.operations.batches import Started
+from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError, Invalid, Malformed, StateConflict
 from hexhub.formats.hub_config_file import HubFile
 from hexhub.hub import Hub
-from hexhub.schema import ApplyStep, SetUpPart
+from hexhub.schema import ApplyStep, ReservedName, SetUpPart
+from hexhub.sites.shared import name_changes
 from hexhub.sites.shared.webhooks import WebhookCipher
 from hexhub.task_runner import Task
 from hexhub.tasks import sso_group_roles
 
 Precondition = Callable[[Transaction], object]
+RESERVED_NAME = "reserved name"
 POLL_INTERVAL_S = 1.0
 PRECONDITION_SIZE_MAX = 64 * 1024
 
@@ -51,8 +54,22 @@ async def apply(
     """
     wanted = await asyncio.to_thread(hub_config.collect_items, files, now, prune=prune)
     request = _Request(hub, origin, wanted, now, prune, first, digest)
-    changes = (await request.dry_run()).changes if plan else await request.apply()
+    withheld = await name_changes.withheld_by_reservations(hub, _new_patterns(hub, wanted))
+    changes = [
+        replace(each, withholds=tuple(withheld.get(each.name[0], ())))
+        if each.kind == RESERVED_NAME
+        else each
+        for each in ((await request.dry_run()).changes if plan else await request.apply())
+    ]
     return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))
+
+
+def _new_patterns(hub: Hub, wanted: dict[str, Parts]) -> list[str]:
+    """Return the valid patterns that are not reserved yet. The apply reports invalid ones."""
+    with hub.store.view() as view:
+        reserved = {row.pattern for row in view.scan(ReservedName)}
+    patterns = (name[0] for name in wanted[RESERVED_NAME] if name[0] not in reserved)
+    return [each for each in patterns if upstream_names.PATTERN.fullmatch(each)]
 
 
 async def export_config(hub: Hub) -> HubFile:

@@ -5,6 +5,8 @@ Builds depend on a cached package, so forms ask for confirmation, and commands n
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 
@@ -51,9 +53,18 @@ def withheld_by_removal(hub: Hub, repository: str, name: str) -> list[str]:
 
 async def withheld_by_reservation(hub: Hub, pattern: str) -> list[str]:
     """Return the names that a valid pattern withholds."""
-    names = [name for name in await _cached_names(hub) if fnmatchcase(name.lower(), pattern)]
-    found = await time_slices.read(hub.store, names, package_sources.claims)
-    return [each.name for each in found if _withholds(each, replace(each, protected=True))]
+    return (await withheld_by_reservations(hub, [pattern]))[pattern]
+
+
+async def withheld_by_reservations(hub: Hub, patterns: Sequence[str]) -> dict[str, list[str]]:
+    """Return the names that each pattern withholds, reading the cache index once."""
+    cached, withheld = await _cached_names(hub) if patterns else [], {}
+    for pattern in patterns:
+        names = [name for name in cached if fnmatchcase(name.lower(), pattern)]
+        found = await time_slices.read(hub.store, names, package_sources.claims)
+        withheld[pattern] = [c.name for c in found if _withholds(c, replace(c, protected=True))]
+        await asyncio.sleep(0)
+    return withheld
 
 
 async def withheld(hub: Hub) -> list[str]:

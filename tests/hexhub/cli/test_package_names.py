@@ -106,6 +106,17 @@ async def test_commands_and_doctor_name_a_withheld_package(node, change):
     assert (await is_served(node), await doctor_notes(node)) == (True, [])
 
 
+async def test_apply_and_its_plan_name_a_withheld_package(node, tmp_path):
+    (tmp_path / "hub.yaml").write_text("reserved_names: [pi*, acme_*]")
+    apply = f"apply -f {tmp_path}/hub.yaml"
+    planned = json.loads(await run(node, f"{apply} --plan --json"))
+    assert [each.get("withholds") for each in planned] == [None, ["pine"]]
+    assert await is_served(node)
+    assert "builds that use them fail: pine\n" in await run(node, apply)
+    assert not await is_served(node)
+    assert "warning" not in await run(node, apply)
+
+
 @pytest.mark.parametrize("change", CHANGES)
 async def test_forms_ask_before_they_withhold_a_package(node, change):
     before, _, fields = CHANGES[change]
