@@ -1,0 +1,42 @@
+"""Exports with imported advisories between a 0.4.0 and a current CLI and hub."""
+
+import json
+from contextlib import ExitStack
+
+from tests.end_to_end.test_mirror import mirroring
+from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.packages import package
+from tests.support.node import ROOT, RunningNode
+from tests.upgrade import releases
+from tests.upgrade.test_mirror_commands_0_3 import hexhub
+
+
+def test_an_earlier_hub_imports_an_export_with_advisories(tmp_path):
+    code = releases.check_out(releases.FIFTH)
+    with ExitStack() as stack:
+
+        def start(name, settings, root=ROOT):
+            (tmp_path / name).mkdir()
+            node = RunningNode(tmp_path / name, settings, root)
+            stack.callback(node.stop)
+            return node
+
+        upstream = start("upstream", {})
+        upstream.create_user("mara")
+        upstream.must_publish(package("acorn"), upstream.create_key("mara", "api"))
+        (tmp_path / "upstream.pem").write_text(upstream.public_key())
+        settings = mirroring(upstream.url, tmp_path / "upstream.pem")
+        new, old = start("new", settings), start("old", settings | {"OFFLINE": "true"}, code)
+        file, osv = str(tmp_path / "export.tar"), tmp_path / "osv.json"
+        osv.write_text(json.dumps(advisory()))
+        new.command("mirror", "add", "acorn")
+        new.command("advisory", "import", str(osv))
+        new.command("mirror", "export", file)
+
+        assert hexhub(code, old, "mirror", "import", file).code == 0
+        done = hexhub(ROOT, old, "mirror", "import", file, "--json")
+        assert (done.code, json.loads(done.stdout)["skipped"]) == (0, 1), done
+
+        old.command("advisory", "import", str(osv))
+        done = hexhub(ROOT, old, "mirror", "export", file)
+        assert (done.code, "advisories were not exported" in done.stderr) == (0, True), done
