@@ -51,6 +51,7 @@ class CacheIndex:
         """Rows whose bytes are verified and in memory, but not in storage yet."""
         self._uses: dict[str, CachedFileUse] = {}
         self._noted: LRUCache[str, datetime] = LRUCache(WAITING_MAX)
+        self._writing = asyncio.Lock()
         self._flushing: asyncio.Task[None] | None = None
         self.removed: set[str] = set()
         """Paths of cached tarballs that the upstream removed. Filled by `load_removed`."""
@@ -268,6 +269,10 @@ class CacheIndex:
         return True
 
     async def _write_batch(self) -> bool:
+        async with self._writing:  # concurrent flushes would commit the same rows twice
+            return await self._try_write_batch()
+
+    async def _try_write_batch(self) -> bool:
         try:
             try:
                 await self._write_rows(self._next_batch())

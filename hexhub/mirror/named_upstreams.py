@@ -199,7 +199,8 @@ class NamedUpstreams:
     async def _can_download(self, name: str, package: str) -> bool:
         if (found := self.get(name)) is None:
             return False
-        return (await self._test(found.row, found.key, [package])).status == "ok"
+        outcome = await self._test(found.row, found.key, [package])
+        return outcome.status == "ok" and not outcome.field  # it may cover only older releases
 
     def _retire(self, old: OpenUpstream) -> None:
         mirror = old.mirror

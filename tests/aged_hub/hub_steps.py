@@ -157,6 +157,9 @@ async def change_mirror(site: Site) -> None:
     removal = {"name": MIRRORED, "version": "1.3.0", "at": at}
     await site.operator("POST", "/mirror/removed", removal, writes=False)
     assert site.count(s.UpstreamRemoval)
+    facts = {"package": MIRRORED, "version": "1.3.0", "flags": [{"id": "GHSA-1", "seen_at": at}]}
+    await site.operator("POST", "/mirror/facts", {"facts": [facts]}, writes=False)
+    assert site.count(s.ReleaseFacts)
     exported = {"advisories": [aged.advisory("EXPORTED-1", "jason", fixed="2.0.0")]}
     await site.operator("POST", "/mirror/advisories", exported)
     await site.form("/admin/upstream", {"wait": "2000"})

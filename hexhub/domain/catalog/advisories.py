@@ -389,8 +389,8 @@ def with_local_advisories(view: View, package: wire.RegistryPackage) -> wire.Reg
 
     A version that cannot be compared counts as affected.
     """
-    repository = package.repository or PUBLIC
-    rows = of_package(view, repository, package.name)
+    repository, name = package.repository or PUBLIC, package.name.lower()
+    rows = of_package(view, repository, name)
     if not rows:
         return package
     first = len(package.advisories)
@@ -399,7 +399,7 @@ def with_local_advisories(view: View, package: wire.RegistryPackage) -> wire.Reg
         ours = tuple(
             first + i
             for i, row in enumerate(rows)
-            if may_affect(row, repository, package.name, release.version)
+            if may_affect(row, repository, name, release.version)
         )
         return replace(release, advisory_indexes=release.advisory_indexes + ours)
 

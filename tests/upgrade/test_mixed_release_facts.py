@@ -1,0 +1,73 @@
+"""A withdrawn advisory and a removal apply on both members, whichever of them fetched the entry."""
+
+import threading
+from contextlib import ExitStack
+from http.server import ThreadingHTTPServer
+
+from hexhub.formats.registry_values import Severity
+from tests.end_to_end.test_mirror import mirroring
+from tests.support.hex_upstream import HexUpstream
+from tests.support.members import start
+from tests.support.polling import until
+from tests.support.source_registry import PEM
+from tests.upgrade import releases
+from tests.upgrade.test_mixed_mirror import Handler
+from tests.upgrade.test_mixed_names import finding_kinds
+from tests.upgrade.test_rolling_upgrade import upgrade
+
+BEFORE = [f"before_{number}" for number in range(2)]
+DURING = [f"during_{number}" for number in range(8)]
+REMOVED = [f"removed_{number}" for number in range(8)]
+
+
+def test_both_releases_enforce_each_others_facts(tmp_path):
+    upstream = HexUpstream("hexpm", vendor=False)
+    for name in (*BEFORE, *DURING, *REMOVED):
+        upstream.publish(name, "0.9.0")
+        upstream.publish(name, "1.0.0")
+    for name in (*BEFORE, *DURING):
+        upstream.set_advisories(name, "1.0.0", Severity.HIGH)
+    with ExitStack() as stack:
+        server = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        server.files, server.requests = upstream.files, upstream.requests
+        threading.Thread(target=server.serve_forever, args=(0.02,)).start()
+        stack.callback(server.shutdown)
+        (tmp_path / "upstream.pem").write_bytes(PEM)
+        settings = mirroring(f"http://127.0.0.1:{server.server_port}", tmp_path / "upstream.pem")
+        root = releases.check_out(releases.FIFTH)
+        members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **settings)
+        stack.callback(members.stop)
+        members.wait_until_healthy()
+        new, old = members
+
+        def fetch(names):
+            def is_current(node, path):
+                node.operator("POST", "/mirror/refresh", {"path": path[1:]})
+                return node.request("GET", path).body == upstream.files[path]
+
+            paths = [f"/packages/{name}" for name in names]
+            until(lambda: all(is_current(n, p) for n in members for p in paths), "current entries")
+
+        def withdraw(names):
+            for name in names:
+                upstream.set_advisories(name, "1.0.0")
+            fetch(names)
+
+        def findings():
+            return [{name: finding_kinds(node, name) for name in expected} for node in members]
+
+        expected = {name: ["advisory"] for name in (*BEFORE, *DURING)}
+        expected |= {name: ["removed"] for name in REMOVED}
+        fetch(expected)
+        withdraw(BEFORE)
+        upgrade(new, members)
+        for name in REMOVED:
+            upstream.remove(name, "1.0.0")
+        withdraw(DURING)
+        fetch(REMOVED)
+        assert findings() == [expected, expected]
+
+        upgrade(old, members)
+        for names in (BEFORE, DURING, REMOVED):
+            old.command("mirror", "evict", names[0])
+        assert findings() == [expected, expected]
