@@ -360,8 +360,9 @@ class FileCache:
                 return
             self._absent.pop(path, None)
             self._failed.pop(path, None)
-            self.rejections.discard(path)
-            self._checked[path] = (row.checksum, min(checked_at or self.now(), self.now()))
+            checked_at = min(checked_at or self.now(), self.now())
+            self.rejections.end(row, checked_at)
+            self._checked[path] = (row.checksum, checked_at)
             self._fetches.pop(path, None)
             outcome.set_result(row)
 

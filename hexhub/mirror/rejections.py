@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+import msgspec
 import structlog
 from cachetools import LRUCache
 
@@ -18,7 +19,7 @@ from hexhub.errors import BadUpstreamResponse
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.upstream import Fetched
 from hexhub.mirror.verification import RolledBack, Unretired
-from hexhub.schema import PUBLIC
+from hexhub.schema import PUBLIC, CachedFile
 
 REMEMBERED_FOR = timedelta(minutes=30)
 """A proxy that corrupts a file may be repaired without a change of the ETag."""
@@ -61,6 +62,11 @@ class Rejections:
         if last is not None and is_rollback != (last.accepted_at is not None):
             last = None
         first_at = last.first_at if last else now
+        if is_rollback and (row := self._copies.get(path)) is not None:
+            # The row carries the period across restarts, and to whichever member fetches next.
+            first_at = row.rejected_at or now
+            if row.rejected_at is None:
+                self._copies.put(msgspec.structs.replace(row, rejected_at=now))
         accepted_at = first_at + self._period(error) if is_rollback else None
         # One transfer may have been damaged, so only a repeated result saves the next download.
         is_repeated = path in LISTS and last is not None and last.checksum == fetched.checksum
@@ -87,10 +93,10 @@ class Rejections:
         try:
             yield
         except RolledBack as error:
-            last = self._rejections.get(path)
-            if last is None or last.accepted_at is None:
-                raise
-            if self._now() < last.first_at + self._period(error):
+            row, last = self._copies.get(path), self._rejections.get(path)
+            since = last.first_at if last is not None and last.accepted_at else None
+            since = row.rejected_at if row is not None else since
+            if since is None or self._now() < since + self._period(error):
                 raise
             structlog.get_logger().warning(
                 "accepting a lasting upstream rollback", path=path, reason=str(error)
@@ -108,8 +114,15 @@ class Rejections:
         rejection.last_at = self._now()
         return BadUpstreamResponse(rejection.reason)
 
+    def end(self, row: CachedFile, checked_at: datetime) -> None:
+        """End a rejection, because the upstream served a valid file."""
+        self.discard(row.path)
+        is_later = row.rejected_at is not None and row.rejected_at < checked_at
+        if is_later and self._copies.get(row.path) == row:
+            self._copies.put(msgspec.structs.replace(row, rejected_at=None))
+
     def discard(self, path: str) -> None:
-        """End a rejection, because the upstream sent a valid file or the path was evicted."""
+        """Forget this node's rejection of a path."""
         self._rejections.pop(path, None)
 
     def lasting(self) -> list[Rejection]:

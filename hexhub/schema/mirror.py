@@ -31,7 +31,8 @@ class CachedFile(Record, kw_only=True):
     release disappeared from the upstream registry.
     For an imported file, `validated_at` is when the exporting hub last validated it, by that hub's
     clock. Only earlier releases write a package's `confirmed_at`, a later validation of this
-    content, and `flags`, its own flags in the format of `RetainedFlags.entry`.
+    content, and `flags`, its own flags in the format of `RetainedFlags.entry`. Since
+    `rejected_at`, the upstream has served only files that look older than this one.
     """
 
     path: str
@@ -45,6 +46,7 @@ class CachedFile(Record, kw_only=True):
     validated_at: datetime | None = None
     retained: RetainedFlags | None = None
     flags: bytes | None = None
+    rejected_at: datetime | None = None
 
 
 @schema.table("kept_uses", key=("path",))

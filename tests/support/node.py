@@ -225,7 +225,7 @@ class RunningNode:
 
     # what most tests begin with, asked as the commands ask it: each command starts a process
 
-    def operator(self, method: str, path: str, **body: object) -> Any:
+    def operator(self, method: str, path: str, /, **body: object) -> Any:
         """What the node answers its operator; it must be a good answer, once it can give one."""
         folder = self.root / self.environment["DATA_DIR"]
         status, value = 0, None

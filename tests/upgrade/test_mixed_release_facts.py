@@ -42,7 +42,7 @@ def test_both_releases_enforce_each_others_facts(tmp_path):
 
         def fetch(names):
             def is_current(node, path):
-                node.operator("POST", "/mirror/refresh", {"path": path[1:]})
+                node.operator("POST", "/mirror/refresh", path=path[1:])
                 return node.request("GET", path).body == upstream.files[path]
 
             paths = [f"/packages/{name}" for name in names]
@@ -51,6 +51,7 @@ def test_both_releases_enforce_each_others_facts(tmp_path):
         def withdraw(names):
             for name in names:
                 upstream.set_advisories(name, "1.0.0")
+            upstream.publish(f"after_{names[0]}", "1.0.0")  # a list that only shrinks is rejected
             fetch(names)
 
         def findings():

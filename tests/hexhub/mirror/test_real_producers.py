@@ -141,6 +141,8 @@ async def test_a_withdrawn_release_is_reported_and_then_accepted(vendor):
     findings = await vendor.doctor()
     assert {each["level"] for each in findings} == {"bad"}
     assert "mirror evict --path packages/pro --upstream vendor" in str(findings)
+    vendor.node = await vendor.world.start("hub", upstream_enabled="false")
+    vendor.user.hub = vendor.node.hub
     assert await vendor.versions_after(minutes=50) == ["1.0.0"]
     assert await vendor.doctor() == []
     assert await gate(vendor.user, "vendor/pro", "1.0.1") == {"removed"}
