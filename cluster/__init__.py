@@ -30,6 +30,7 @@ from cluster.offline import (
     replicas_on_disk,
     restore,
 )
+from cluster.other_clusters import OtherCluster
 from cluster.plan import Plan
 from cluster.settings import NodeSettings, using_disk_reserve
 from cluster.status import Figures, Member, Status
@@ -55,6 +56,7 @@ __all__ = [
     "Node",
     "NodeSettings",
     "NotJoined",
+    "OtherCluster",
     "OutcomeUnknown",
     "Overloaded",
     "Plan",

@@ -105,8 +105,11 @@ class LocalNode(Protocol):
         """Whether the operator drained this node, so that it avoids leadership."""
 
     @property
-    def former_member(self) -> bool:
-        """Whether this node left its cluster or was removed, so that its data is empty or stale."""
+    def join_refusal(self) -> str:
+        """Why this node's data is not the one to join, as for a former member; empty if it is."""
+
+    def report_to(self, peer: Hello | None) -> bytes:
+        """The application's report if `peer` belongs to another cluster; otherwise empty."""
 
     @property
     def former_peers(self) -> dict[str, Address]:
@@ -425,7 +428,7 @@ class Membership:
         out = peer is not None and peer.member not in raft.members and raft.applied >= index > 0
         may_rejoin = peer is not None and _may_be_replica(raft, peer)
         leader = name_of(raft.leader or "")
-        if node.former_member:  # discovery must not mistake it for the cluster
+        if node.join_refusal:  # discovery must not mistake it for the cluster
             known, leader = {}, ""
         return Stands(
             False,
@@ -437,6 +440,7 @@ class Membership:
             may_rejoin,
             node.rebuilding,
             {name: at for name, at in node.former_peers.items() if not _named(raft.members, name)},
+            node.report_to(peer),
         )
 
     def _promise(self, peer: Hello | None) -> Reply:
@@ -460,10 +464,8 @@ class Membership:
             return No("this node is not part of a cluster yet")
         if peer is None:
             return No("unexpected request")
-        if self._node.former_member:
-            return No(
-                f"{self._node.name} is no longer a member of its cluster: join a current member"
-            )
+        if reason := self._node.join_refusal:
+            return No(f"{self._node.name} is {reason}: join a current member")
         if peer.schema < self._node.schema_number:
             return No(
                 f"the cluster is at schema {self._node.schema_number}, {peer.name} (version "

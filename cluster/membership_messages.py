@@ -25,6 +25,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
     `may_rejoin`: no operator removed the requester, so it can be added as a replica.
     `rebuilding`: the node has set its data aside or is about to, and then does not vote.
     `former_peers`: by name, the members of a cluster that the node left before it began this one.
+    `report`: the result of `Node.report`, for a requester from another cluster.
     """
 
     fresh: bool
@@ -36,6 +37,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
     may_rejoin: bool = False
     rebuilding: bool = False
     former_peers: dict[str, Address] = {}
+    report: bytes = b""
 
 
 class Promise(msgspec.Struct, frozen=True, tag=True):

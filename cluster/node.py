@@ -8,12 +8,21 @@ import os
 import secrets
 import shutil
 import time
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from cluster import duplicates, log_entries, markers, rebuild, recovery, resync, roles
+from cluster import (
+    duplicates,
+    log_entries,
+    markers,
+    other_clusters,
+    rebuild,
+    recovery,
+    resync,
+    roles,
+)
 from cluster.configuration import EXPIRE, FORGET, REMOVE, MemberChange, name_of
 from cluster.connection_manager import ADDRESSES, POLL_SECONDS, AddressBook, ConnectionManager
 from cluster.discovery import Peer
@@ -35,6 +44,7 @@ from cluster.integrity import Integrity
 from cluster.lock import LOCK, acquire_lock
 from cluster.membership import Membership
 from cluster.migrate import check_schema_supported, migrate
+from cluster.other_clusters import OtherCluster
 from cluster.raft import Raft
 from cluster.recovery import OpenData
 from cluster.replica_expiry import ReplicaExpiry
@@ -75,6 +85,12 @@ class Node:
         """It avoids leadership, but still votes and serves."""
         self.suspended = ""
         """Why it must not serve clients until it is opened again; empty if it may."""
+        self.superseded = False
+        """Set by the application if another cluster replaces this one. It may then `join` that."""
+        self.join_refusal = ""
+        """Set by the application to keep new nodes from joining here. Follows "NAME is"."""
+        self.report: Callable[[], bytes] = bytes
+        """Set by the application to describe itself to nodes of other clusters."""
         self.reopen_requested = asyncio.Event()
         """Set when the application must close this node and open it again."""
         self.waits_for = ""
@@ -362,7 +378,7 @@ class Node:
         TimeoutError if the target is unreachable. `replica` overrides `NodeSettings.replica`.
         """
         raft = self._raft
-        if raft is not None and not raft.alone and not self.removed:
+        if raft is not None and not (raft.alone or self.removed or self.superseded):
             raise NotJoined(f"{self.settings.name} is part of a cluster: it must leave that first")
         address = (target.host, target.port) if isinstance(target, Peer) else target
         membership = self._require_membership()
@@ -500,6 +516,29 @@ class Node:
                 if resync.is_unrelated_restore(peer, cluster):
                     found[peer.name] = address
         return found
+
+    async def find_other_clusters(self, wait_s: float) -> list[OtherCluster]:
+        """The discovered nodes that belong to another cluster."""
+        discovery, peers = self.settings.discovery, []
+        if discovery is None or self._membership is None:
+            return []
+        with suppress(TimeoutError):
+            async with asyncio.timeout(wait_s):
+                peers = await discovery.peers()
+        addresses = ((each.host, each.port) for each in peers)
+        return await other_clusters.query(self._membership, self._hello(), addresses, wait_s)
+
+    async def find_successors(self, wait_s: float) -> list[OtherCluster]:
+        """The restored or recovered copies of this cluster that run at a member's address."""
+        raft, own = self._raft, self._hello()
+        if raft is None or self._membership is None:
+            return []
+        # A replica never connects to other replicas, so those would always look absent.
+        members = raft.voters if raft.replica else raft.members
+        absent = members - {raft.member} - raft.peers.reachable()
+        addresses = (at for each in absent if (at := self._book.addresses.get(each)))
+        found = await other_clusters.query(self._membership, own, addresses, wait_s)
+        return [each for each in found if each.may_succeed(own)]
 
     def set_aside(self) -> dict[str, str]:
         """The directories with the data from before a resynchronization, and each one's reason."""
@@ -983,8 +1022,13 @@ class _LocalNode:
         return self._node.drained
 
     @property
-    def former_member(self) -> bool:
-        return self._node.former_member
+    def join_refusal(self) -> str:
+        node = self._node
+        return "no longer a member of its cluster" if node.former_member else node.join_refusal
+
+    def report_to(self, peer: Hello | None) -> bytes:
+        is_other = peer is not None and peer.cluster != self._node._hello().cluster
+        return self._node.report() if is_other else b""
 
     @property
     def former_peers(self) -> dict[str, Address]:

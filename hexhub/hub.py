@@ -20,6 +20,7 @@ from hexhub.clock import Clock
 from hexhub.derived.audit_pages import AuditPages
 from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.derived.member_summaries import MemberSummaries
+from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.auth.tokens import Mint
 from hexhub.domain.publishing import admission
@@ -312,7 +313,16 @@ class Hub:
     def tasks(self) -> TaskRunner:
         """The supervisor of this node's background tasks."""
         # A former member leads an empty hub, whose backups would displace the cluster's.
-        return TaskRunner(lambda: self.node.leading and not self.node.former_member, self.clock)
+        return TaskRunner(
+            lambda: self.node.leading and self.state.is_active,
+            self.clock,
+            is_paused=lambda: self.state.evidence is not None,
+        )
+
+    @cached_property
+    def state(self) -> NodeState:
+        """Whether this node is part of the live hub."""
+        return NodeState(self.node)
 
     @property
     def anonymous_read(self) -> str:

@@ -42,6 +42,10 @@ class Task:
     initial_delay_s: float | None = None
     """The pause before the first run. The default is one interval."""
     leader_only: bool = False
+    is_assigned: Callable[[], bool] | None = None
+    """Whether this node runs the task now, if the cluster needs it once but not on its leader."""
+    while_inactive: bool = False
+    """Whether the task also runs on a node that is not part of the live hub."""
     wake: asyncio.Event | None = None
     """Setting this event starts the next run early."""
     debounce_s: float = 0.0
@@ -67,7 +71,7 @@ class TaskStatus:
 
     name: str
     standby: bool = False
-    """The task runs only on the leader, and this node is not the leader."""
+    """Another node runs the task, usually the leader, or this node is inactive."""
     running_since: float | None = None
     last_success: float | None = None
     failures: int = 0
@@ -88,8 +92,12 @@ class TaskRunner:
     """Runs the background tasks of one node. An exception never ends a task."""
 
     def __init__(
-        self, is_leader: Callable[[], bool] = lambda: True, clock: Clock = SYSTEM_CLOCK
+        self,
+        is_leader: Callable[[], bool] = lambda: True,
+        clock: Clock = SYSTEM_CLOCK,
+        is_paused: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._is_paused = is_paused
         self._is_leader = is_leader
         self.clock = clock
         self.statuses: dict[str, TaskStatus] = {}
@@ -175,7 +183,7 @@ class TaskRunner:
         delay = (task.interval_s or 0.0) if task.initial_delay_s is None else task.initial_delay_s
         while True:
             await self._wait_until_due(task, delay)
-            status.standby = task.leader_only and not self._is_leader()
+            status.standby = not self._runs_here(task)
             if status.standby:
                 # The run stays due, so that frequent elections cannot postpone it indefinitely.
                 status.consecutive_failures = 0
@@ -189,6 +197,13 @@ class TaskRunner:
                 return
             else:
                 delay = task.interval_s
+
+    def _runs_here(self, task: Task) -> bool:
+        if self._is_paused() and not task.while_inactive:
+            return False
+        if task.is_assigned is not None:
+            return task.is_assigned()
+        return not task.leader_only or self._is_leader()
 
     async def _wait_until_due(self, task: Task, seconds: float) -> None:
         _raise_if_canceled()

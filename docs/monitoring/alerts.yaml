@@ -125,6 +125,11 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "The newest scheduled backup is older than two days"}
+      - alert: HexHubBackupsSuspended
+        expr: hexhub_backup_suspended{job="hexhub"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} does not own its backup destination: run hexhub doctor"}
       - alert: HexHubMailsWait
         expr: hexhub_mails_waiting{job="hexhub"} > 50
         for: 30m
@@ -157,6 +162,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} detected a copied member or replaced its tables: run hexhub doctor"}
+      - alert: HexHubNodeInactive
+        expr: hexhub_node_state{job="hexhub", state=~"unjoined|superseded"} == 1 unless ignoring (state) hexhub_node_former_member{job="hexhub"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} is {{ $labels.state }} and serves no clients: run hexhub cluster status"}
       - alert: HexHubNodeOutOfService
         expr: hexhub_node_drained{job="hexhub"} + hexhub_node_former_member{job="hexhub"} > 0
         for: 2h

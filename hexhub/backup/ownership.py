@@ -19,6 +19,11 @@ class NotOwner(StateConflict):
     """This cluster cannot prove that the backups at the destination are its own."""
 
 
+def is_suspended(status: Status) -> bool:
+    """Whether backups stop until a takeover, as opposed to until the next check."""
+    return status.state not in ("owned", "empty", "unknown")
+
+
 def describe_problem(status: Status) -> str | None:
     """Why this cluster must not write to the destination, or None."""
     if status.needs_restore:

@@ -13,7 +13,7 @@ from typing import ClassVar
 import structlog
 
 from cluster import ClusterError
-from hexhub.backup import Progress, ignore_progress
+from hexhub.backup import Progress, assignment, ignore_progress
 from hexhub.backup.catalog import Entry
 from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem
 from hexhub.backup.read import Summary
@@ -113,7 +113,11 @@ class Schedule(ABC):
 
         async def step() -> None:
             # A bucket is shared, so one member is enough to notice a copy.
-            if self.incremental and not node.leading and ownership.status.state == "owned":
+            if (
+                self.incremental
+                and not assignment.is_assigned(node)
+                and ownership.status.state == "owned"
+            ):
                 return
             if not node.replica:
                 async with self._open_briefly() as destination:
@@ -152,7 +156,7 @@ class Schedule(ABC):
             return outcome
 
     def task(self, source: Callable[[], Source]) -> Task:
-        """Return the leader's task that creates due backups."""
+        """Return the task that creates due backups on one voter, usually the leader."""
 
         refused = False
 
@@ -181,7 +185,7 @@ class Schedule(ABC):
             step,
             self.check_interval_s,
             initial_delay_s=0,
-            leader_only=True,
+            is_assigned=lambda: assignment.is_assigned(source().node),
             wake=self._resumed,
             retry_s=RETRY_S if self.incremental else None,
         )

@@ -7,18 +7,23 @@ from typing import Any
 
 from hexhub.cli.checks_identity import identity_findings
 from hexhub.cli.checks_local import Finding
-from hexhub.cli.cluster_state import REJOIN, read_state
+from hexhub.cli.cluster_state import inactivity, read_state
 from hexhub.cli.node import Failed, Options
 
 
 def check_membership(options: Options) -> Iterator[Finding]:
     """Yield findings on this node's membership and on version differences between members."""
     state = read_state(options)
-    if state.get("former_member"):
-        yield Finding("membership", "bad", "this node is no longer a cluster member", REJOIN)
+    if inactive := inactivity(state):
+        yield Finding("membership", "bad", *inactive)
     elif state.get("drained"):
         yield Finding("membership", "note", "this node is drained", "hexhub cluster undrain")
     yield from identity_findings(state)
+    if state.get("backups_unassigned"):
+        problem = "backups have stopped, because no available voter has the backup settings"
+        yield Finding(
+            "backups", "bad", problem, "set HEXHUB_BACKUP_DIR on every voter, and restart"
+        )
     if state.get("replica"):
         yield _replica(state)
     # Replicas do not connect to each other, so they do not know each other's versions.

@@ -125,7 +125,10 @@ def check_members(options: Options) -> Iterator[Finding]:
 
 
 _REFUSED = "see docs/operations/cluster.md"
-_REACH = "start it, or check CLUSTER_PORT, CLUSTER_ADVERTISE and the network between the nodes"
+_REACH = (
+    "start it, or check CLUSTER_PORT, CLUSTER_ADVERTISE and the network between the nodes. "
+    "If the nodes' addresses have changed, list the new ones in CLUSTER_NODES"
+)
 
 
 def _unreachable(address: str) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from hexhub.cli.checks_identity import identity_findings
-from hexhub.cli.cluster_state import REJOIN, read_any_state, read_state
+from hexhub.cli.cluster_state import inactivity, read_any_state, read_state
 from hexhub.cli.cluster_waiting import (
     print_lost,
     request_change,
@@ -88,8 +88,8 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
         summary += f"this replica has been out of sync for {value['stale_seconds']:.0f} s\n"
     if value.get("removed"):
         summary += "this node was removed from its cluster and rejects writes until it rejoins\n"
-    if value.get("former_member"):
-        summary += f"this node is no longer a member and does not serve clients: {REJOIN}\n"
+    if inactive := inactivity(value):
+        summary += f"{inactive[0]}. It does not serve clients: {inactive[1]}\n"
     if value.get("drained"):
         summary += with_hub(
             "this node is drained: `hexhub cluster undrain` returns it to service\n"
@@ -107,7 +107,7 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
             rows, ("MEMBER", "ROLE", "REACHABLE", "APPLIED", "LAG", "MISSING OBJECTS", "VERSION")
         ),
     )
-    if not value["quorum"] or value.get("former_member"):
+    if not value["quorum"] or inactive:
         raise click.exceptions.Exit(6)
     if print_lost(value):
         raise click.exceptions.Exit(7)
@@ -150,7 +150,8 @@ def _wait_for_membership(options: Options) -> None:
             value = read_state(options)
         except Failed:  # while the node restarts with other data
             value = {"role": "joining", "members": [], "quorum": False}
-        if value["quorum"] and value["role"] != "joining" and len(value["members"]) > 1:
+        is_member = value["quorum"] and value["role"] != "joining" and len(value["members"]) > 1
+        if is_member and not inactivity(value):  # a superseded node is a member of its old cluster
             return
         waits_for = value.get("waits_for") or waits_for
         time.sleep(0.1)
@@ -181,7 +182,7 @@ def leave(options: Options, skip_copy: bool, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def init(options: Options, as_json: bool) -> None:
-    """Start a node that left or was removed as a new, empty hub.
+    """Start a node that left, was removed or is unjoined as a new, empty hub.
 
     Remove the node from the old cluster's load balancer first: it passes health checks again.
     """

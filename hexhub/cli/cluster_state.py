@@ -25,6 +25,15 @@ def read_state(options: Options, *, objects: bool = False) -> dict[str, Any]:
     return value
 
 
+def inactivity(state: dict[str, Any]) -> tuple[str, str] | None:
+    """Return why a node is unjoined or superseded, and the next step."""
+    if state.get("former_member"):  # a release before 0.5.0 reports only this
+        return "this node is no longer a cluster member", REJOIN
+    if state.get("state") in ("unjoined", "superseded") and state.get("state_reason"):
+        return state["state_reason"], state["next_step"]
+    return None
+
+
 def read_any_state(options: Options, *, objects: bool = False) -> dict[str, Any]:
     """Return the cluster state, or its public part if a hub without a quorum cannot authenticate.
 

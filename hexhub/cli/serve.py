@@ -22,6 +22,12 @@ from hexhub.storage.s3_client import check_extra
 @click.option("--host", help="IP address to listen on.", show_default="HEXHUB_HOST, 127.0.0.1")
 @click.option("--url", help="Public URL of the hub.", show_default="HEXHUB_URL")
 @click.option("--data-dir", metavar="DIR", help="The data directory.", show_default="DATA_DIR")
+@click.option(
+    "--join",
+    metavar="NAME@HOST[:CLUSTER_PORT]",
+    help="Join this member's cluster if the node is empty.",
+    show_default="CLUSTER_JOIN",
+)
 @click.option("--dry-run", is_flag=True, help="Show pending data migrations without starting.")
 @as_json
 @click.pass_obj
@@ -31,6 +37,7 @@ def serve(
     host: str | None,
     url: str | None,
     data_dir: str | None,
+    join: str | None,
     dry_run: bool,
     as_json: bool,
 ) -> None:
@@ -38,7 +45,7 @@ def serve(
 
     Stop it with SIGTERM or SIGINT (Ctrl-C).
     """
-    given = {"port": port, "host": host, "url": url, "data_dir": data_dir}
+    given = {"port": port, "host": host, "url": url, "data_dir": data_dir, "cluster_join": join}
     options.flags |= {name: text for name, text in given.items() if text is not None}
     if dry_run:
         _show_migration_plan(options, as_json)

@@ -356,6 +356,9 @@ class Config:
     cluster_nodes: tuple[str, ...] = _setting(
         v.members, (), "Members as name@host[:port]; may include this node"
     )
+    cluster_join: str | None = _setting(
+        v.member, None, "A member as name@host[:port], whose cluster an empty node joins"
+    )
     cluster_dns_hostname: str | None = _setting(
         v.host_name, None, "DNS name (A or SRV) that resolves to the members"
     )

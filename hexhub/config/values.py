@@ -309,6 +309,13 @@ def rate_limits(value: str) -> RateLimits:
         raise ValueError(str(error)) from error
 
 
+def member(value: str) -> str:
+    """Parse one `name@host[:port]`."""
+    if "@" not in value or len(found := members(value)) != 1:
+        raise ValueError("must be name@host or name@host:port")
+    return found[0]
+
+
 def members(value: str) -> tuple[str, ...]:
     """Parse a comma- or space-separated list of unique `name@host[:port]`, IPv6 in brackets."""
     found = _items(value)

@@ -17,7 +17,7 @@ from hexhub import errors
 from hexhub.http import (
     bodies,
     client_workarounds,
-    former_member,
+    inactive_node,
     negotiation,
     responses,
     routes,
@@ -134,8 +134,8 @@ class Dispatcher:
         if found is None:
             raise errors.NotFound
         call.route, call.path = found
-        if self._hub.node.former_member or self._hub.node.suspended:
-            former_member.refuse_clients(call)
+        if not self._hub.state.is_active:
+            inactive_node.refuse_clients(call)
         if self._hub.limits.blocked(call.ip):
             raise errors.Forbidden("Blocked")
         return await call.route.pipeline(call, _bad if call.holds_nul else call.route.handler)

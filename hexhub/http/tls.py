@@ -74,7 +74,13 @@ class Certificates:
 
     def task(self) -> Task:
         """Return the task that loads a renewed certificate. An invalid one is not used."""
-        return Task("tls_certificate", self._reload, RELOAD_INTERVAL_S, wake=self.look_now)
+        return Task(
+            "tls_certificate",
+            self._reload,
+            RELOAD_INTERVAL_S,
+            wake=self.look_now,
+            while_inactive=True,
+        )
 
     async def _reload(self) -> None:
         log = structlog.get_logger()

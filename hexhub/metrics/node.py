@@ -18,8 +18,9 @@ from prometheus_client.registry import Collector
 
 from cluster import Figures
 from cluster.files import used_bytes
+from hexhub.backup.ownership import is_suspended
 from hexhub.backup.schedule import Schedule
-from hexhub.derived import table_scans
+from hexhub.derived import node_state, table_scans
 from hexhub.metrics.tables import table_metrics
 from hexhub.metrics.tasks import task_metrics
 from hexhub.schema import PUBLIC, CachedFile, Mail, Release
@@ -137,6 +138,16 @@ def _membership(hub: Hub) -> Iterator[Metric]:
         "1 after this node left its cluster or was removed.",
         hub.node.former_member,
     )
+    states = GaugeMetricFamily("hexhub_node_state", "1 for this node's state.", labels=["state"])
+    for each in node_state.NAMES:
+        states.add_metric([each], float(each == hub.state.current.name))
+    yield states
+    if hub.backups is not None:
+        yield _gauge(
+            "hexhub_backup_suspended",
+            "1 if this hub may not write to its backup destination.",
+            is_suspended(hub.backups.ownership(hub.backup_source()).status),
+        )
     seen = hub.node.status()
     for name, description, value in (
         (
@@ -252,8 +263,8 @@ def _raft(hub: Hub) -> Iterator[Metric]:
     yield _gauge("hexhub_raft_applied_index", "Last log entry applied.", state.applied)
     yield _gauge("hexhub_raft_commit_index", "Last log entry committed.", state.commit)
     yield _gauge("hexhub_raft_term", "Current term.", state.term)
-    # A former member leads an empty hub of its own, which must not mask a missing leader.
-    current = "" if hub.node.former_member else state.role
+    # An inactive node may lead a hub of its own, which must not mask a missing leader.
+    current = "" if hub.node.former_member or hub.state.evidence else state.role
     yield _gauge("hexhub_raft_is_leader", "1 if this node is the leader.", current == "leader")
     yield _gauge("hexhub_raft_has_quorum", "1 if the node has a quorum for writes.", state.quorum)
     role = GaugeMetricFamily("hexhub_raft_role", "1 for the role of this node.", labels=["role"])

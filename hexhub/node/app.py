@@ -66,6 +66,7 @@ from hexhub.node.components import (
 from hexhub.node.mirrors import MirrorServices, open_mirrors, refetch
 from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
 from hexhub.node.reloading import SettingsReloader, access_settings_of
+from hexhub.node.state_watcher import StateWatcher
 from hexhub.passwords import Passwords
 from hexhub.repositories.filtered import FilteredRepositories
 from hexhub.repositories.git_remotes import GitRemotes
@@ -308,6 +309,8 @@ async def open_hub(
             reopen=node.reopen_requested,
             clock=clock,
         )
+        if linked:
+            await StateWatcher(hub, config).check_at_startup()
         await _start_services(stack, config, hub)
         if reloading is not None:
             reloading.hub = hub
@@ -374,12 +377,12 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
     if hub.backlogs.backfill is not None:
         tasks.append(hub.backlogs.backfill.task())
     await stack.enter_async_context(hub.tasks.running(tasks))
-    if hub.node.suspended:
-        return
-    if hub.node.former_member:
-        return  # its tables stay blank, so that it can join a cluster without --force
-    await _first_administrator(config, hub)
-    if hub.node.leading:
+    # The tables stay blank, so that the node can join a cluster without --force. After a takeover
+    # of a foreign location, the node becomes active without reopening, and needs its administrator.
+    evidence = hub.state.evidence
+    if hub.state.is_active or (evidence is not None and evidence.kind == "location"):
+        await _first_administrator(config, hub)
+    if hub.state.is_active and hub.node.leading:
         await hub_config.resume(hub, at_start=True)
 
 

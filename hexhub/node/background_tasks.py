@@ -7,10 +7,12 @@ from collections.abc import Iterator
 from functools import partial
 
 from hexhub import __version__, allocator
+from hexhub.backup import assignment
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
 from hexhub.node import empty_hub, hub_config_watcher, saved_lists, startup_message, storage_tasks
+from hexhub.node.state_watcher import StateWatcher
 from hexhub.sites.shared import cluster_join_audit, hub_config
 from hexhub.task_runner import Task
 from hexhub.tasks import (
@@ -38,6 +40,7 @@ RELEASE_EVERY_S = 60.0
 def configured(hub: Hub, config: Config) -> Iterator[Task]:
     """Every task that this node's configuration requires."""
     store, now = hub.store, hub.now
+    yield StateWatcher(hub, config).task()
     yield Task("cache_warmup", partial(_warm_caches, hub), None)
     yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
     yield hub.counters.task()
@@ -83,6 +86,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     if hub.node.clustered:
         streams, members = hub.node.streams, hub.node.members
         yield LimitExchange(streams, config.node_name, members, hub.limits).task()
+        yield assignment.task(hub.node, has_settings=hub.backups is not None)
     if hub.backups is not None:
         yield hub.backups.task(hub.backup_source)
         yield hub.backups.ownership_task(hub.backup_source)

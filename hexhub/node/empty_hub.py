@@ -9,6 +9,7 @@ from hexhub.backup import copied_tables
 from hexhub.domain.operations import empty_node
 from hexhub.hub import Hub
 from hexhub.schema import Release
+from hexhub.sites.shared import takeovers
 from hexhub.task_runner import Task
 
 INTERVAL_S = 3.0
@@ -18,7 +19,7 @@ REASON = "its empty hub was replaced by a restored one"
 def tasks(hub: Hub) -> Iterator[Task]:
     """Yield the task that looks for a restored hub, if this node discovers its cluster."""
     if hub.node.clustered and hub.node.settings.clustering:
-        yield Task("restored_hub", partial(join_restored_hub, hub), INTERVAL_S)
+        yield Task("restored_hub", partial(join_restored_hub, hub), INTERVAL_S, while_inactive=True)
 
 
 async def join_restored_hub(hub: Hub) -> None:
@@ -29,7 +30,7 @@ async def join_restored_hub(hub: Hub) -> None:
     with hub.store.view() as view:
         unused = empty_node.is_blank(view)
     # Settings create accounts in an empty hub too, but a hub that only mirrors is in real use.
-    replaceable = unused or _found_other_data(hub)
+    replaceable = unused or takeovers.location_to_restore(hub) is not None
     absent = {member.name for member in node.members() if not member.reachable}
     if not (replaceable or absent):
         return
@@ -43,10 +44,3 @@ async def join_restored_hub(hub: Hub) -> None:
 def _is_empty(hub: Hub) -> bool:
     with hub.store.view() as view:
         return next(view.scan(Release), None) is None and not copied_tables.is_copy(hub.node)
-
-
-def _found_other_data(hub: Hub) -> bool:
-    statuses = [hub.files.collector.ownership.status]
-    if hub.backups is not None:
-        statuses.append(hub.backups.ownership(hub.backup_source()).status)
-    return any(status.needs_restore for status in statuses)

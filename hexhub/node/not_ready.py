@@ -10,6 +10,7 @@ import msgspec
 from aiohttp.web import BaseRequest, Response
 
 from hexhub.clock import utc_now
+from hexhub.derived.node_state import FORMING
 from hexhub.http import client_workarounds, responses, routes
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.sites.shared import cluster_members
@@ -41,7 +42,7 @@ class NotReadyHandler:
             return Response(status=200, headers={"Cache-Control": "no-store"})
         if path in ("/cluster", "/api/cluster/status"):
             # Like `storage.behind`, the number of missing objects is 1 while it is unknown.
-            value: object = cluster_members.state(self._node, 1, insider=self._insider)
+            value: object = cluster_members.state(self._node, FORMING, 1, insider=self._insider)
         else:
             message = "this node is not part of a cluster yet; retry or use another node"
             if self._insider and path == "/cluster/join":

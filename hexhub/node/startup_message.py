@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from hexhub import __version__
 from hexhub.config import Config
 from hexhub.domain.accounts import organization_keys, users
-from hexhub.http import former_member
 from hexhub.hub import Hub
 from hexhub.local import private_files
 from hexhub.schema import Key
@@ -23,8 +22,9 @@ def print_banner(config: Config, hub: Hub) -> None:
     with hub.store.view() as view:
         needs_administrator = not users.administrators(view)
     print(f"HexHub {__version__} is running at {hub.url}")
-    if hub.node.former_member:
-        print(former_member.MESSAGE)
+    if not hub.state.is_active:
+        state = hub.state.current
+        print(f"This node does not serve clients: {state.reason}. Next step: {state.next_step}.")
     elif needs_administrator:
         link = f"{hub.url}/first-run?token={hub.first_run_token}"
         path.unlink(missing_ok=True)

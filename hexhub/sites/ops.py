@@ -75,8 +75,9 @@ async def health(call: Call) -> StreamResponse:
 async def cluster_status(call: Call) -> StreamResponse:
     """Return the cluster status. Only administrators see addresses, versions and disk usage."""
     insider = await _is_administrator(call)
-    value = cluster_members.state(call.hub.node, call.hub.storage.behind, insider=insider)
-    return _json(value, 200 if value["quorum"] and not call.hub.node.former_member else 503)
+    hub = call.hub
+    value = cluster_members.state(hub.node, hub.state.current, hub.storage.behind, insider=insider)
+    return _json(value, 200 if value["quorum"] and hub.state.is_active else 503)
 
 
 @routes.post("/api/cluster/join", allow=ADMINISTRATOR)

@@ -166,7 +166,15 @@ class Fence:
             finally:
                 self._on_change = lambda: None
 
-        return Task(name, step, CHECK_INTERVAL_S, initial_delay_s=0, wake=wake, resources=waking)
+        return Task(
+            name,
+            step,
+            CHECK_INTERVAL_S,
+            initial_delay_s=0,
+            wake=wake,
+            resources=waking,
+            while_inactive=True,
+        )
 
 
 async def used_since(destination: Destination, moment: datetime) -> bool:

@@ -118,7 +118,8 @@ class Rule:
 
     def is_member(self) -> bool:
         """Whether this node still belongs to the cluster."""
-        return not (self.node.removed or self.node.former_member or self.node.suspended)
+        node = self.node
+        return not (node.removed or node.former_member or node.suspended or node.superseded)
 
     def has_releases(self) -> bool:
         """Whether the hub hosts a release."""
@@ -321,6 +322,12 @@ class Ownership:
                 await self._rule.renew(self._backend, status)
 
         return self._rule.fence.task("storage_ownership", step, TOKEN_PAUSE_S)
+
+    async def unregister_writer(self) -> None:
+        """Stop blocking the garbage collection of the hub that superseded this one."""
+        async with self._lock:
+            if not self._private and await read_owner(self._backend) != self.cluster:
+                await self._backend.delete_marker(self._writer)
 
     async def dissolve(self) -> None:
         """Record that this cluster ends, because its only member joins another one.

@@ -148,6 +148,12 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         hexhub_backup_last_success_timestamp_seconds{{{voter}}} {time.time()}
         hexhub_backup_last_success_timestamp_seconds{{{replica}}} 0
         hexhub_backup_last_success_timestamp_seconds{{{other}}} 0
+        hexhub_backup_suspended{{{voter}}} 0
+        hexhub_backup_suspended{{{other}}} 1
+        hexhub_node_state{{{voter},state="active"}} 1
+        hexhub_node_state{{{replica},state="unjoined"}} 1
+        hexhub_node_former_member{{{replica}}} 1
+        hexhub_node_state{{{other},state="superseded"}} 1
         hexhub_mirror_circuit{{{voter},state="open"}} 0
         hexhub_mirror_circuit{{{voter},state="half-open"}} 1
         hexhub_mirror_circuit{{{other},state="half-open"}} 0
@@ -161,6 +167,8 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         ("HexHubUpstreamAway", "a"),
         ("HexHubNoLeader", "b"),
         ("HexHubBackupOld", "b"),
+        ("HexHubBackupsSuspended", "b"),
+        ("HexHubNodeInactive", "b"),
         ("HexHubVersionDiffersFromChart", "b"),
         ("HexHubNotScraped", None),  # `up` has the job's own name
     }

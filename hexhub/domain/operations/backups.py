@@ -13,6 +13,7 @@ from hexhub.schema import Setting
 
 BACKUPS = "backups"
 BACKUP_LEASE = "backup_lease"
+BACKUP_VOTERS = "backup_voters"
 NODES_MAX = 32
 LEASE = timedelta(minutes=2)
 
@@ -50,6 +51,26 @@ def record_outcome(tx: Transaction, node: str, outcome: Outcome) -> None:
     known = outcomes(tx) | {node: outcome}
     newest = sorted(known.items(), key=lambda each: each[1].at)[-NODES_MAX:]
     tx.put(Setting(name=BACKUPS, value=msgspec.json.encode(dict(newest))))
+
+
+def configured_voters(view: View, cluster: str) -> dict[str, bool]:
+    """Return whether each voter has the backup settings. Copied tables have their original's row."""
+    stored = settings.get(view, BACKUP_VOTERS)
+    found = msgspec.json.decode(stored, type=dict[str, dict[str, bool]]) if stored else {}
+    return found.get(cluster, {})
+
+
+def record_settings(
+    tx: Transaction, cluster: str, node: str, has_settings: bool, voters: set[str]
+) -> None:
+    """Record whether a voter has the backup settings.
+
+    A former voter is forgotten only once another has them, so that its departure stays visible.
+    """
+    known = configured_voters(tx, cluster) | {node: has_settings}
+    if has_settings:
+        known = {name: each for name, each in known.items() if name in voters}
+    tx.put(Setting(name=BACKUP_VOTERS, value=msgspec.json.encode({cluster: known})))
 
 
 def acquire_lease(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from cluster import NotJoined
+from hexhub.backup import assignment
 from hexhub.errors import Invalid, Unavailable
 from hexhub.http import parameters
 from hexhub.http.call import Call
@@ -41,7 +42,12 @@ async def show(call: Call) -> StreamResponse:
     """The members as this node sees them. `objects` also queries their `missing_objects`."""
     hub = call.hub
     backlogs = await hub.backlogs.of_members() if parameters.flag(call, "objects") else None
-    value = cluster_members.state(hub.node, hub.storage.behind, insider=True, backlogs=backlogs)
+    value = cluster_members.state(
+        hub.node, hub.state.current, hub.storage.behind, insider=True, backlogs=backlogs
+    )
+    has_settings = hub.backups is not None
+    value["backup_voters"] = assignment.voters_with_settings(hub.node)
+    value["backups_unassigned"] = assignment.is_unassigned(hub.node, has_settings=has_settings)
     return json_response(value, 200 if value["quorum"] else 503)
 
 
@@ -86,7 +92,7 @@ async def leave(call: Call) -> StreamResponse:
 
 @routes.post("/cluster/init", allow=LOCAL)
 async def init(call: Call) -> StreamResponse:
-    """Start a former member as a new hub."""
+    """Start a former member or an unjoined node as a new hub."""
     return json_response(cluster_members.start_new_hub(call.hub))
 
 

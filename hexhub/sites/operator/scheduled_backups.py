@@ -7,7 +7,7 @@ from aiohttp.web import StreamResponse
 from hexhub.backup.ownership import DESTINATION, describe_problem
 from hexhub.backup.schedule import IncompleteBackup, require_schedule
 from hexhub.domain.core import audit, cluster_version
-from hexhub.domain.operations import backups, copied_hubs
+from hexhub.domain.operations import backups
 from hexhub.errors import MemberTooOld, Unavailable
 from hexhub.http import parameters
 from hexhub.http.call import Call
@@ -20,6 +20,7 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
+from hexhub.sites.shared import takeovers
 from hexhub.storage.ownership import require_claimable
 
 routes = Routes(operator_pipeline)
@@ -91,7 +92,8 @@ async def claim_backups(call: Call) -> StreamResponse:
     dry_run, source = parameters.dry_run(call), hub.backup_source()
     force, cluster = parameters.flag(call, "force"), hub.node.status().cluster
     await hub.store.barrier()  # a partitioned node may have been removed from its cluster
-    schedule.ownership(source).require_member()
+    if not hub.node.superseded:
+        schedule.ownership(source).require_member()
     try:
         before = await schedule.read_ownership(source)
         displaced = before.displaced(cluster)
@@ -100,10 +102,7 @@ async def claim_backups(call: Call) -> StreamResponse:
             # Recorded first: a claim allows deletion, so it must never take effect without a record.
             names = ", ".join(sorted(each.cluster for each in displaced))
             details = {"about": schedule.location, "displaced": names}
-            origin = operator_origin(call)
-            await hub.store.transact(
-                copied_hubs.record_claim, origin, "backup.claim", details, call.now
-            )
+            await takeovers.record_claim(hub, operator_origin(call), "backup.claim", details)
             await schedule.claim(source, force=force)
     except OSError as error:
         raise Unavailable(f"cannot access {schedule.location}: {error.strerror}") from None

@@ -11,7 +11,6 @@ from aiohttp.web import StreamResponse
 
 from cluster import ClusterError
 from hexhub.derived import table_scans
-from hexhub.domain.operations import copied_hubs
 from hexhub.errors import BadRequest, HubError, StateConflict, Unavailable
 from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
@@ -26,7 +25,7 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import storage_sharing
+from hexhub.sites.shared import storage_sharing, takeovers
 from hexhub.storage.ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import Report
@@ -120,14 +119,13 @@ async def claim(call: Call) -> StreamResponse:
     before = await ownership.refresh()
     displaced, force = before.displaced(ownership.cluster), parameters.flag(call, "force")
     if not dry_run:
-        ownership.require_member()
+        if not hub.node.superseded:
+            ownership.require_member()
         require_claimable(before, "the storage", force=force)
         # Recorded first: a claim allows deletion, so it must never take effect without a record.
         names = ", ".join(sorted(each.cluster for each in displaced))
         details = {"node": hub.node.settings.name, "displaced": names}
-        await hub.store.transact(
-            copied_hubs.record_claim, operator_origin(call), "storage.claim", details, call.now
-        )
+        await takeovers.record_claim(hub, operator_origin(call), "storage.claim", details)
         await ownership.claim(force=force)
     return json_response(_status(hub) | {"claimed": not dry_run, "displaced": displaced})
 

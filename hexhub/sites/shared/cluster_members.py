@@ -8,6 +8,7 @@ from contextlib import suppress
 import structlog
 
 from cluster import ClusterError, Member, Node, Status
+from hexhub.derived.node_state import State
 from hexhub.domain.core import audit
 from hexhub.domain.operations import empty_node
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
@@ -17,7 +18,12 @@ from hexhub.storage.backfill import Backlog
 
 
 def state(
-    node: Node, behind: int, *, insider: bool, backlogs: Mapping[str, Backlog] | None = None
+    node: Node,
+    own: State,
+    behind: int,
+    *,
+    insider: bool,
+    backlogs: Mapping[str, Backlog] | None = None,
 ) -> dict[str, object]:
     """Return this node's view of the cluster. `insider` adds addresses, versions and disk use."""
     seen = node.status()
@@ -29,6 +35,7 @@ def state(
     value: dict[str, object] = {
         "node": seen.node,
         "cluster": seen.cluster,
+        "state": own.name,
         "role": seen.role,
         "replica": seen.replica,
         "stale_seconds": None if seen.staleness is None else round(seen.staleness, 1),
@@ -46,6 +53,8 @@ def state(
             "disk_free": seen.disk_free,
             "removed": seen.removed,
             "former_member": node.former_member,
+            "state_reason": own.reason,
+            "next_step": own.next_step,
             "drained": node.drained,
             "schema": node.store.schema_number,
             "waits_for": waiting_reason(seen),
@@ -61,10 +70,8 @@ def state(
 
 def out_of_service(hub: Hub) -> str | None:
     """Why a load balancer must not use this node, whatever its health; None if it may."""
-    if hub.node.former_member:
-        return "not a cluster member"
-    if hub.node.suspended:
-        return hub.node.suspended
+    if not hub.state.is_active:
+        return hub.state.current.summary
     if hub.node.rejoin_refusal:
         return "this replica cannot rejoin its cluster; see hexhub cluster status"
     if hub.stopping.is_set():
@@ -124,7 +131,16 @@ async def join(
             f"{me} holds accounts, keys, organizations or packages, and joining deletes them: "
             f"repeat with --force --discard {me} to confirm"
         )
-    peer = await hub.find_peer(target)
+    async with hub.state.joining:
+        if hub.reopen.is_set():
+            raise Unavailable(f"{me} is already replacing its data: see `hexhub cluster status`")
+        return await _join(hub, origin, target, replica=replica, is_blank=is_blank)
+
+
+async def _join(
+    hub: Hub, origin: audit.Origin, target: str, *, replica: bool, is_blank: bool
+) -> dict[str, object]:
+    me, peer = hub.node.settings.name, await hub.find_peer(target)
     if peer.name == me:
         raise StateConflict(f"{me} is this node: node names must be unique within a cluster")
     try:
@@ -133,7 +149,7 @@ async def join(
         raise Unavailable(f"{peer} is unreachable: {error or 'timed out'}") from error
     except ClusterError as error:
         raise StateConflict(str(error)) from error
-    if not hub.node.removed:  # a removed node's cluster continues without it
+    if not (hub.node.removed or hub.node.superseded):  # else its cluster continues without it
         with suppress(OSError):  # garbage collection then stays disabled until a claim
             await hub.files.collector.ownership.dissolve()
     try:
@@ -146,14 +162,19 @@ async def join(
 
 
 def start_new_hub(hub: Hub) -> dict[str, object]:
-    """Return a former member to service as a separate hub. Raises StateConflict."""
+    """Return a former member or an unjoined node to service as a separate hub.
+
+    Raises StateConflict.
+    """
     try:
-        hub.node.start_new_cluster()
+        if hub.node.former_member or hub.state.current.name != "unjoined":
+            hub.node.start_new_cluster()
+        hub.state.start_separate_hub()
     except ClusterError as error:
         raise StateConflict(str(error)) from error
     except OSError as error:
         raise Unavailable(f"cannot write to the data directory: {error.strerror}") from error
-    structlog.get_logger().warning("former member started as a new hub")
+    structlog.get_logger().warning("node started as a new hub")
     hub.reopen.set()
     return {"node": hub.node.settings.name}
 

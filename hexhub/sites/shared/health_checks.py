@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 
-from hexhub.backup.ownership import DESTINATION
+from hexhub.backup.ownership import DESTINATION, is_suspended
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.sites.shared import cluster_members, storage_sharing
+from hexhub.sites.shared import cluster_members, storage_sharing, takeovers
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
 from hexhub.storage.s3 import S3Storage
@@ -85,13 +85,16 @@ def _bucket_diagnosis(hub: Hub) -> dict[str, str]:
 
 def _lost_data(hub: Hub) -> dict[str, object]:
     """Report an empty hub that found another hub's data. This does not affect the node's status."""
-    if hub.files.collector.ownership.status.needs_restore:
-        location = "the storage"
-    elif hub.backups and hub.backups.ownership(hub.backup_source()).status.needs_restore:
-        location = DESTINATION
-    else:
+    if (location := takeovers.location_to_restore(hub)) is None:
         return {}
     return {"data": {"ok": False, "reason": describe_empty_hub(location), "advice": RESTORE_ADVICE}}
+
+
+def _backups(hub: Hub) -> dict[str, object]:
+    """Report a backup destination that this hub may not use. It does not affect the status."""
+    if (status := takeovers.locations(hub).get(DESTINATION)) is None:
+        return {}
+    return {"backups": {"ok": not is_suspended(status), "ownership": status.state}}
 
 
 def _table_problem(hub: Hub) -> str | None:
@@ -131,7 +134,8 @@ async def components(call: Call) -> Result:
             **({"reason": missing} if missing else {}),
             "parts": {
                 "cluster": {
-                    "ok": state.quorum and not call.hub.node.former_member,
+                    "ok": state.quorum and call.hub.state.is_active,
+                    "state": call.hub.state.current.name,
                     "role": state.role,
                     **(
                         {"refused": cluster_members.describe_rejected_peers(state)}
@@ -150,6 +154,7 @@ async def components(call: Call) -> Result:
                     "behind": call.hub.storage.behind,
                     **storage_sharing.health(call.hub),
                 },
+                **_backups(call.hub),
                 **_lost_data(call.hub),
                 **_upstream(call.hub),
             },

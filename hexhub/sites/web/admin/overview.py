@@ -60,7 +60,9 @@ async def show(call: Call) -> StreamResponse:
         clashes=clashes,
         unattended=await missing_administrators.find(hub.store),
         removed=len(hub.mirror.copies.removed) if hub.mirror else 0,
-        cluster=cluster_members.state(hub.node, hub.storage.behind, insider=True),
+        cluster=cluster_members.state(
+            hub.node, hub.state.current, hub.storage.behind, insider=True
+        ),
         numbers=format_live_metrics(hub, sums, metrics.history, *_recent_samples(metrics, hub))
         | await _missing_objects(hub),
         width=sparklines.WIDTH,

@@ -1,0 +1,153 @@
+"""Whether this node is part of the live hub.
+
+Client requests, health checks, background tasks, metrics and `cluster status` all follow from
+`NodeState.current`. Owning a storage or backup location is a separate question.
+`node/state_watcher.py` finds the evidence, which is stored so that a restart cannot lose it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Literal, TypeAlias, get_args
+
+import msgspec
+import structlog
+
+from cluster import Node, markers
+from hexhub.domain.operations import copied_hubs
+
+Name: TypeAlias = Literal["active", "unjoined", "superseded", "suspended"]
+NAMES: tuple[Name, ...] = get_args(Name)
+Kind: TypeAlias = Literal["setting", "peer", "location", "successor"]
+
+EVIDENCE = "inactive"
+SEPARATE_HUB = "separate-hub"
+"""Set by `cluster init`: the operator wants a new hub despite any evidence of another one."""
+JOIN_OR_INIT = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub"
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """`summary` is public. `reason` and `next_step` can name addresses, and are for operators."""
+
+    name: Name
+    summary: str = ""
+    reason: str = ""
+    next_step: str = ""
+
+
+ACTIVE = State("active")
+FORMING = State("unjoined", "not part of a cluster yet")
+FORMER_MEMBER = State(
+    "unjoined", "not a cluster member", "this node is no longer a cluster member", JOIN_OR_INIT
+)
+
+
+class Evidence(msgspec.Struct, frozen=True, kw_only=True):
+    """Why the tables of `cluster` are not the live hub's. It lapses with those tables."""
+
+    kind: Kind
+    cluster: str
+    subject: str
+    """The other hub's node as `name@host:port`, or the location of its data."""
+    taken_over_at: datetime | None = None
+
+
+class NodeState:
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self.cluster = node.status().cluster
+        self.evidence: Evidence | None = None
+        self.join_error = ""
+        """Why the last attempt to follow CLUSTER_JOIN failed."""
+        self.joining = asyncio.Lock()
+        """An operator's join and the one for CLUSTER_JOIN would copy into the same directory."""
+        self._apply(self._read())
+
+    @property
+    def is_active(self) -> bool:
+        """Whether this node serves clients and runs background tasks. Cheap enough per request."""
+        node = self._node
+        return self.evidence is None and not (node.former_member or node.suspended)
+
+    @property
+    def current(self) -> State:
+        """The state, with its cause and the way out."""
+        if self._node.former_member:
+            return FORMER_MEMBER
+        if reason := self._node.suspended:
+            return State("suspended", reason, reason, "see docs/operations/copies-and-rollbacks.md")
+        return ACTIVE if self.evidence is None else self._describe(self.evidence)
+
+    def _describe(self, evidence: Evidence) -> State:
+        subject, me = evidence.subject, self._node.settings.name
+        join, init = f"`hexhub cluster join {subject}`", "`hexhub cluster init` to start a new hub"
+        match evidence.kind:
+            case "successor":
+                return State(
+                    "superseded",
+                    "superseded by a restored or recovered hub",
+                    f"the restored or recovered hub at {subject} has taken over from this one",
+                    f"run `hexhub cluster join {subject} --force --discard {me}`. To return to "
+                    "this node's data instead, stop that hub and run `hexhub takeover` here",
+                )
+            case "setting":
+                failure = f": {self.join_error}" if self.join_error else ""
+                reason = f"this node has yet to join {subject}{failure}"
+                step = f"start that member or correct CLUSTER_JOIN, or run {init}"
+            case "peer":
+                reason = f"this node is empty, and the listed node {subject} has a hub"
+                step = f"run {join}, or {init}"
+            case "location":
+                reason = f"this node is empty, and {subject} holds the data of another hub"
+                step = f"run `hexhub cluster join` or `hexhub backup restore`, or {init}"
+        return State("unjoined", "not joined to its hub yet", reason, step)
+
+    @property
+    def is_separate_hub(self) -> bool:
+        """Whether the operator ran `cluster init` on this data directory."""
+        return markers.read(self._node.settings.directory, SEPARATE_HUB) is not None
+
+    def start_separate_hub(self) -> None:
+        """Ignore all evidence that this empty node belongs to another hub. Raises OSError."""
+        markers.write(self._node.settings.directory, SEPARATE_HUB)
+        self.record(None)
+
+    def is_overruled(self, taken_over_at: datetime) -> bool:
+        """Whether this cluster's own takeover is later than another's."""
+        with self._node.store.view() as view:
+            own = copied_hubs.taken_over_at(view, self.cluster)
+        return own is not None and own >= taken_over_at
+
+    def record(self, evidence: Evidence | None) -> None:
+        """Change the state. It applies even if the disk cannot store it."""
+        if evidence == self.evidence:
+            return
+        self._apply(evidence)
+        self._node.store.invalidate_all(self._node.store.applied)  # cached responses must stop too
+        state, directory = self.current, self._node.settings.directory
+        log = structlog.get_logger()
+        log.warning("node state changed", state=state.name, reason=state.reason)
+        try:
+            if evidence is None:
+                markers.clear(directory, EVIDENCE)
+            else:
+                markers.write(directory, EVIDENCE, msgspec.json.encode(evidence).decode())
+        except OSError as error:
+            log.error("cannot store the node's state", reason=str(error))
+
+    def _apply(self, evidence: Evidence | None) -> None:
+        self.evidence = evidence
+        self._node.superseded = evidence is not None and evidence.kind == "successor"
+        self._node.join_refusal = self._describe(evidence).summary if evidence else ""
+
+    def _read(self) -> Evidence | None:
+        """A damaged file must not prevent a start. The evidence is then found again."""
+        try:
+            text = markers.read(self._node.settings.directory, EVIDENCE)
+            found = msgspec.json.decode(text, type=Evidence) if text else None
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            return None
+        return found if found is not None and found.cluster == self.cluster else None

@@ -1,0 +1,52 @@
+"""The locations that a hub owns, and the step that claims of either one have in common."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from cluster import Transaction
+from hexhub.backup.ownership import DESTINATION
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.operations import copied_hubs
+from hexhub.errors import StateConflict
+from hexhub.hub import Hub
+from hexhub.storage.ownership import Status
+
+SUCCESSOR_WAIT_S = 5.0
+
+
+def locations(hub: Hub) -> dict[str, Status]:
+    """Return the last ownership status of the storage and the backup destination, by description."""
+    found = {"the storage": hub.files.collector.ownership.status}
+    if hub.backups is not None:
+        found[DESTINATION] = hub.backups.ownership(hub.backup_source()).status
+    return found
+
+
+def location_to_restore(hub: Hub) -> str | None:
+    """Return a location in which a hub without releases found another hub's data."""
+    return next((name for name, status in locations(hub).items() if status.needs_restore), None)
+
+
+async def record_claim(hub: Hub, origin: Origin, action: str, details: dict[str, str]) -> None:
+    """Audit a claim and date the takeover, which returns a superseded hub to service.
+
+    Raises StateConflict while the successor runs, because both would then serve clients.
+    """
+    evidence, now = hub.state.evidence, hub.now()
+    at = now
+    if evidence is not None and evidence.taken_over_at is not None:
+        if running := await hub.node.find_successors(SUCCESSOR_WAIT_S):
+            raise StateConflict(
+                f"this hub was superseded by the one at {running[0].peer}, which is running: "
+                f"{hub.state.current.next_step}"
+            )
+        at = max(now, evidence.taken_over_at + timedelta(seconds=1))  # its clock may be ahead
+
+    def record(tx: Transaction) -> None:
+        copied_hubs.record_claim(tx, origin, action, details, now)
+        copied_hubs.record_takeover(tx, hub.state.cluster, at)
+
+    await hub.store.transact(record)
+    if hub.node.superseded:
+        hub.state.record(None)
