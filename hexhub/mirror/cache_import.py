@@ -149,8 +149,7 @@ class CacheImport:
 
         result = await self._store_if_newer(path, replace(kind, verify=verify), fetched, at)
         if files.facts.store.get(name).removals:  # a later validation can restore a release
-            known = await self._releases.cached_package(name)
-            self._removals.update_tarballs(known, self._copies.tarballs(name))
+            await self._releases.cached_package(name)
         return result
 
     async def _learn_from_superseded(

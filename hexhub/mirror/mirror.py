@@ -131,7 +131,11 @@ class Mirror:
         path = f"tarballs/{name}-{version}.tar"
         known = KnownPackage(name)
         kept = self.copies.get(path)
-        if kept is None or (self.rules.needs_facts and kept.removed_at is None):
+        if kept is not None and kept.removed_at is not None and self.rules.needs_facts:
+            known = await self.releases.cached_package(name)  # its package may no longer exist
+        if kept is None or (
+            self.rules.needs_facts and (known.releases.get(version) or not kept.removed_at)
+        ):
             known = await self._package_with(name, version)
         if self.rules.rules:
             await self.verdicts.require_allowed(known, version)
@@ -264,11 +268,17 @@ class Mirror:
                 self.verified.facts.before_eviction(row)
             self.mirrored.evict(row.path)
 
-    async def evict_path(self, row: CachedFile) -> None:
+    def has_facts(self, path: str) -> bool:
+        """Whether a path is the registry entry of a package with stored facts."""
+        resource = resource_path.parse(path)
+        is_entry = resource is not None and resource.kind == "packages"
+        return is_entry and bool(self.facts.get(path.removeprefix("packages/")).facts)
+
+    async def evict_path(self, path: str) -> None:
         """Evict one file. For a registry entry, this accepts the withdrawal of its flags."""
-        self.mirrored.evict(row.path)
-        if row.path.startswith("packages/"):
-            await self.facts.accept_withdrawals(row.path.removeprefix("packages/"), self.now())
+        self.mirrored.evict(path)
+        if self.has_facts(path):
+            await self.facts.accept_withdrawals(path.removeprefix("packages/"), self.now())
 
     def tasks(self) -> Iterable[Task]:
         """Return the tasks that follow the upstream, check name collisions and enforce the quota."""

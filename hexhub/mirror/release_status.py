@@ -70,9 +70,14 @@ class ReleaseStatuses:
         is_checked = not trust_lists or self._rules.for_repository(self._upstream.name).needs_facts
         copy, known = await self._read(name, newer_than, trust_lists, is_checked)
         may_wait = not trust_lists or not self._upstream.is_slow("repo")
-        if is_checked and known.is_contradicted and copy.state == "hit" and may_wait:
-            # The entry is probably just older than the list, and must not block a build for that.
-            copy, known = await self._read(name, self._cache.now() - REFRESH_AFTER, False, True)
+        if known.is_contradicted and (is_checked or known.removed) and may_wait:
+            # Either file is probably just older than the other, and must not block a build for that.
+            with suppress(HubError, TimeoutError):
+                async with asyncio.timeout(self._upstream.settings.wait_s):
+                    await self._files.lists(REFRESH_AFTER)
+            since = self._cache.now() - REFRESH_AFTER if copy.state == "hit" else None
+            copy, known = await self._read(name, since, trust_lists, True)
+        self._files.removals.unmark_restored(known)
         if known.removed and not known.releases and known.is_amended:
             raise NotFound  # the entry has only removed releases
         return copy, known
@@ -100,7 +105,9 @@ class ReleaseStatuses:
         if not PACKAGE_NAME.fullmatch(name):
             return KnownPackage(name)
         with suppress(HubError):
-            return await self._files.facts.read(name, self._files.index.get(f"packages/{name}"))
+            known = await self._files.facts.read(name, self._files.index.get(f"packages/{name}"))
+            self._files.removals.unmark_restored(known)
+            return known
         return await self._files.facts.read(name, None)
 
     async def cached(self, name: str, version: str) -> ReleaseStatus:
@@ -136,11 +143,6 @@ class ReleaseStatuses:
         except (HubError, TimeoutError):
             pass
         found = self._status(known or await self._files.facts.read(name, None), version)
-        if found.state is State.CONTRADICTED:
-            with suppress(HubError, TimeoutError):  # the list may be the outdated file
-                async with asyncio.timeout(self._upstream.settings.wait_s):
-                    await self._files.lists(REFRESH_AFTER)
-            found = await self.cached(name, version)
         if found.state is State.PRESENT and self._files.removals.is_disputed(name, version):
             return ReleaseStatus(State.UNDETERMINED, found.known)
         if found.state is State.UNDETERMINED and absent_at is not None:

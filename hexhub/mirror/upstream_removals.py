@@ -128,6 +128,13 @@ class UpstreamRemovals:
             elif row.removed_at is not None:
                 self._copies.put(msgspec.structs.replace(row, removed_at=None))
 
+    def unmark_restored(self, known: KnownPackage) -> None:
+        """Clear the marks of removals that have ended, which a list alone can cause."""
+        for version in self._facts.store.get(known.name).removals.keys() - known.removed.keys():
+            row = self._copies.get(_tarball(known.name, version))
+            if row and row.removed_at and known.as_of and row.removed_at <= known.as_of:
+                self.update_tarballs(known, {version: row})
+
     async def record_unlisted_tarballs(
         self, new: wire.RegistryPackage, cached: Mapping[str, CachedFile]
     ) -> None:
@@ -221,12 +228,12 @@ class UpstreamRemovals:
         versions = _versions(listed)
         if versions and (kind != "releases" or about.partition("/")[0] in versions):
             return False
-        if not versions and isinstance(error, AccessDenied) and self._copies.upstream != PUBLIC:
-            # A lapsed license looks like this too. Builds continue, but the gate does not pass.
-            with suppress(HubError):
-                self.record_omitted({name: versions_of(await self._files.read_package(row))})
-            return False
         if not versions:
+            with suppress(HubError):
+                if (entry := self._copies.get(f"packages/{name}")) is not None:
+                    self.record_omitted({name: versions_of(await self._files.read_package(entry))})
+            if isinstance(error, AccessDenied) and self._copies.upstream != PUBLIC:
+                return False  # a lapsed license looks like this; the gate still does not pass
             await self.evict_package(name, self._mirrored.now())
         self._mirrored.evict(row.path)
         return True

@@ -195,7 +195,9 @@ class LockCheck:
             if package is None:
                 return checked
             upgrades = lock_findings.Upgrades(
-                replace(package, repository=key[0]), lambda each: each.version in blocked, accepted
+                replace(package, repository=key[0]),
+                lambda each: each.version in blocked or bool(each.contradiction),
+                accepted,
             )
             if facts.own and len(self._upgrades) < UPGRADES_CACHED_MAX:
                 self._upgrades[shared] = upgrades

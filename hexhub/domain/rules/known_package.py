@@ -93,16 +93,13 @@ class KnownPackage:
     """The flags that apply although the signed entry lacks them, or their release."""
     is_amended: bool = False
     """Whether `entry` encodes differently from the signed one."""
+    is_contradicted: bool = False
+    """Whether the list contradicts any release in the signed entry, even a removed one."""
 
     @cached_property
     def releases(self) -> dict[str, wire.RegistryRelease]:
         """The releases of `entry`, by version."""
         return {each.version: each for each in reversed(self.entry.releases if self.entry else ())}
-
-    @cached_property
-    def is_contradicted(self) -> bool:
-        """Whether the list contradicts any release."""
-        return bool(self.facts) and any(each.contradiction for each in self.releases.values())
 
     @cached_property
     def revision(self) -> tuple[object, ...]:
@@ -214,7 +211,7 @@ def build(
     """Apply the result of `observe` to the current entry. Facts only ever add to its flags."""
     removed = {version: each.confirmed_at for version, each in records.removals.items()}
     retained = {version: release_facts.active_flags(each) for version, each in facts.items()}
-    releases = []
+    releases, is_contradicted = [], False
     for release in signed.package.releases if signed else ():
         assert signed is not None
         version = release.version
@@ -226,6 +223,7 @@ def build(
                 if not any(release_facts.replaces(each, flag) for each in own)
             ]
         amended = _with_facts(release, known) if known else release
+        is_contradicted = is_contradicted or bool(amended.contradiction)
         # An entry that lists a removed release again may be a replay, unless the list has it too.
         is_unlisted = Contradiction.UNLISTED in amended.contradiction
         if version in removed and removed[version] <= signed.at and not is_unlisted:
@@ -242,7 +240,7 @@ def build(
         return package
     is_amended = len(releases) != len(signed.package.releases) or any(f for _, f in releases)
     entry = release_facts.with_flags(signed.package, releases)
-    return replace(package, entry=entry, is_amended=is_amended)
+    return replace(package, entry=entry, is_amended=is_amended, is_contradicted=is_contradicted)
 
 
 def _with_facts(release: wire.RegistryRelease, facts: ReleaseFacts) -> wire.RegistryRelease:

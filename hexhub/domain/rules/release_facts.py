@@ -100,16 +100,21 @@ def _is_confirmed(facts: ReleaseFacts, since: datetime, period: timedelta) -> bo
 
 
 def contradiction(facts: ReleaseFacts, release: wire.RegistryRelease) -> Contradiction:
-    """Return how the upstream's list contradicts a release in its registry entry."""
+    """Return how the upstream's list contradicts a release in its registry entry.
+
+    Time alone never ends a contradiction: a proxy can serve an old entry while the lists fail.
+    """
     listing, found = facts.listing, Contradiction.NONE
-    if listing is None or _is_confirmed(facts, listing.at, RETAINED_FOR):
+    if listing is None:
         return found
     if not listing.listed:
         found |= Contradiction.UNLISTED
     if listing.has_advisories and not release.advisory_indexes:
         found |= Contradiction.ADVISORY
-    lacks_retirement = listing.retired and release.retired is None
-    if lacks_retirement and not _is_confirmed(facts, listing.since, RETIREMENT_LISTED_FOR):
+    is_outdated = listing.at - listing.since >= RETIREMENT_LISTED_FOR and _is_confirmed(
+        facts, listing.since, RETIREMENT_LISTED_FOR
+    )
+    if listing.retired and release.retired is None and not is_outdated:
         found |= Contradiction.RETIREMENT
     return found
 

@@ -156,7 +156,8 @@ async def evict(call: Call) -> StreamResponse:
     mirror, body = require_mirror(call), call.body
     path, package, quota = body.get("path"), body.get("package"), body.get("quota")
     if isinstance(path, str):
-        rows = [_find_cached(call, path)]
+        is_evicted = mirror.copies.get(path) is None and mirror.has_facts(path)
+        rows = [] if is_evicted else [_find_cached(call, path)]
     elif isinstance(package, str):
         rows = [row for row in mirror.copies.all() if _belongs_to_package(row, package)]
         if not rows:
@@ -168,7 +169,7 @@ async def evict(call: Call) -> StreamResponse:
     value = [_row(mirror, row) for row in rows]
     if not parameters.dry_run(call):
         if isinstance(path, str):
-            await mirror.evict_path(rows[0])
+            await mirror.evict_path(path)
         else:
             mirror.evict(rows)
         await mirror.copies.flush()

@@ -9,6 +9,8 @@ from hexhub.formats.registry_values import Severity
 from hexhub.schema import ReleaseFacts, ReleaseFlag
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases, settle
 from tests.hexhub.mirror.test_release_model import unavailable
+from tests.support.hex_upstream import LISTS
+from tests.support.locks import mix_lock
 
 AGPL = ["AGPL-3.0-only"]
 
@@ -177,3 +179,67 @@ async def test_an_invalid_imported_record_is_rejected(world, record):
     admin = await world.node.hub.user("root", admin=True, permissions=("admin",))
     response = await admin.post("/api/admin/mirror/facts", {"facts": [record]})
     assert (response.status, stored(world.node)) == (422, [])
+
+
+@pytest.mark.parametrize("lists", ["not polled", "refused"])
+@pytest.mark.parametrize(
+    ("change", "expected"), [("removal", "removed"), ("advisory", "contradicted")]
+)
+async def test_an_old_entry_does_not_outlast_an_old_list(world, lists, change, expected):
+    upstream, tarball = world.upstream, "/tarballs/pine-1.1.0.tar"
+    await add_rules(world.node, "advisory high")
+    for path in ("/names", "/versions", tarball):
+        assert (await world.user.get(path)).status == 200
+    old = {"/packages/pine": upstream.files["/packages/pine"]}
+    if change == "removal":
+        upstream.remove("pine", "1.1.0")
+    else:
+        upstream.stale = old
+        upstream.set_advisories("pine", "1.1.0", Severity.HIGH)
+    await world.advance(minutes=5)
+    await poll(world.node)
+    upstream.stale = old
+    upstream.statuses = dict.fromkeys(LISTS if lists == "refused" else (), 403)
+    for _ in range(4):
+        await world.advance(hours=25)
+        assert await gate(world.user, "pine", "1.1.0") == {expected}
+        assert (await world.user.get(tarball)).status == 403
+
+
+async def test_a_list_that_catches_up_restores_a_removed_tarball(world):
+    upstream, tarball = world.upstream, "/tarballs/pine-1.1.0.tar"
+    await add_rules(world.node, "advisory high")
+    assert (await world.user.get(tarball)).status == 200
+    upstream.remove("pine", "1.1.0")
+    await world.advance(minutes=5)
+    await poll(world.node)
+    assert (await world.node("mirror", "evict", "--path", "packages/pine")).code == 0
+    upstream.freeze(*LISTS)
+    upstream.publish("pine", "1.1.0")
+    await world.advance(minutes=5)
+    assert await gate(world.user, "pine", "1.1.0") == {"removed"}
+    upstream.stale = {}
+    await world.advance(minutes=5)
+    await poll(world.node)
+    assert (await world.user.get(tarball)).status == 200
+    assert world.node.hub.hub.mirror.copies.get(tarball[1:]).removed_at is None
+
+
+async def test_a_withdrawal_can_be_accepted_after_the_package_was_evicted(world):
+    world.upstream.set_advisories("pine", "1.0.0", Severity.HIGH)
+    assert await gate(world.user, "pine", "1.0.0") == {"advisory"}
+    world.upstream.set_advisories("pine", "1.0.0")
+    await world.advance(minutes=5)
+    for selection in (["pine"], ["--path", "packages/pine"]):
+        assert (await world.node("mirror", "evict", *selection)).code == 0
+    assert await gate(world.user, "pine", "1.0.0") == {"passed"}
+
+
+async def test_a_contradicted_release_is_not_suggested_as_the_update(world):
+    upstream = world.upstream
+    upstream.set_advisories("pine", "1.0.0", Severity.HIGH)
+    upstream.freeze("/packages/pine")
+    upstream.set_advisories("pine", "1.1.0", Severity.HIGH)
+    await world.user.get("/versions")
+    report = (await world.user.post("/api/check", data=mix_lock({"pine": "1.0.0"}))).value
+    assert [each["clean_version"] for each in report["findings"]] == [None]

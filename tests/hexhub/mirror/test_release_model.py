@@ -105,8 +105,11 @@ class Model:
             self.doubted.setdefault(release, self.upstream.now())
         return "lists" if is_lists else "entries"
 
+    async def refuse_lists(self):
+        self.upstream.statuses = dict.fromkeys(LISTS, 403)
+
     async def recover(self):
-        self.upstream.stale = {}
+        self.upstream.stale, self.upstream.statuses = {}, {}
 
     async def outage(self):
         self.upstream.outage = self.random.choice([unavailable, hanging])
@@ -126,7 +129,7 @@ class Model:
         if all(release in self.removed for release in RELEASES if release[0] == name):
             return
         assert (await self.user.publish(package(name, "9.0.0"))).status == 422
-        if name not in self.forked and not self.upstream.stale:
+        if name not in self.forked and not (self.upstream.stale or self.upstream.statuses):
             wins = await name_changes.default_winner(hub, "acme", name)
             await hub.store.transact(upstream_names.allow, OPERATOR, "acme", name, wins, hub.now())
             assert (await self.user.publish(package(name), repository="acme")).status == 201
@@ -185,7 +188,7 @@ class Model:
 
     async def check_recovery(self):
         """Every block ends once its cause has, and every remaining package is served."""
-        self.upstream.stale = {}
+        await self.recover()
         for release in sorted(set(RELEASES) - self.removed):
             self.upstream.retire(*release, None)
             self.upstream.set_advisories(*release)
@@ -203,9 +206,17 @@ class Model:
 
 ACTIONS = [
     *(Model.add_advisory, Model.retire, Model.remove, Model.withdraw),
-    *(Model.replay, Model.replay, Model.recover, Model.outage, Model.fork),
+    *(Model.replay, Model.replay, Model.refuse_lists, Model.recover, Model.outage, Model.fork),
     *(Model.evict, Model.evict, Model.accept_withdrawals, Model.restart),
-    *(Model.poll, Model.poll, Model.wait, Model.transfer, Model.transfer, Model.import_again),
+    *(
+        Model.poll,
+        Model.poll,
+        Model.wait,
+        Model.wait,
+        Model.transfer,
+        Model.transfer,
+        Model.import_again,
+    ),
 ]
 
 

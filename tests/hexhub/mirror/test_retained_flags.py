@@ -208,7 +208,7 @@ async def test_only_evicting_the_path_accepts_a_withdrawal_immediately(replayed)
     mirror = replayed.hub.hub.mirror
     mirror.evict([mirror.copies.get("packages/acorn")])
     assert (await replayed.get(TARBALL)).status == 403
-    await mirror.evict_path(mirror.copies.get("packages/acorn"))
+    await mirror.evict_path("packages/acorn")
     assert (await replayed.get(TARBALL)).status == 200
 
 
