@@ -543,6 +543,8 @@ class Membership:
             return Done()
         if peer.member in raft.configuration.removed:
             return No(f"{peer.name} was removed: it must join again")
+        if peer.cluster != raft.journal.identity.cluster:  # it could never acknowledge an entry
+            return No(f"{peer.name} has the data of another cluster: it must join again")
         if raft.commit - index > BEHIND_MAX:
             return No(f"{peer.name} is {raft.commit - index} entries behind: it must join again")
         host, port = peer.address

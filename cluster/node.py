@@ -502,7 +502,7 @@ class Node:
         return False
 
     async def find_restored_peers(self) -> dict[str, Address]:
-        """The discovered nodes, by name, whose cluster was restored from another one's data.
+        """The discovered or known nodes, by name, whose cluster was restored from another one's data.
 
         A node that left a cluster finds none, because it must not return automatically.
         """
@@ -510,7 +510,9 @@ class Node:
         if discovery is None or (self.settings.directory / recovery.ALONE).exists():
             return {}
         found = {}
-        for address in {(p.host, p.port) for p in await discovery.peers() if p.port} - {self._at}:
+        addresses = {(p.host, p.port) for p in await discovery.peers() if p.port}
+        addresses |= {at for one in self.raft.others if (at := self._book.addresses.get(one))}
+        for address in addresses - {self._at}:
             with suppress(OSError, TimeoutError, LinkRefused):
                 peer, _ = await self._require_membership().query_state(address)
                 if resync.is_unrelated_restore(peer, cluster):
@@ -529,16 +531,20 @@ class Node:
         return await other_clusters.query(self._membership, self._hello(), addresses, wait_s)
 
     async def find_successors(self, wait_s: float) -> list[OtherCluster]:
-        """The restored or recovered copies of this cluster that run at a member's address."""
+        """The restored or recovered copies of this cluster that have a voter's name and address.
+
+        A replica's machine is too likely to be reused for a drill.
+        """
         raft, own = self._raft, self._hello()
         if raft is None or self._membership is None:
             return []
-        # A replica never connects to other replicas, so those would always look absent.
-        members = raft.voters if raft.replica else raft.members
-        absent = members - {raft.member} - raft.peers.reachable()
-        addresses = (at for each in absent if (at := self._book.addresses.get(each)))
-        found = await other_clusters.query(self._membership, own, addresses, wait_s)
-        return [each for each in found if each.may_succeed(own)]
+        absent = raft.voters - {raft.member} - raft.peers.reachable()
+        names = {at: name_of(each) for each in absent if (at := self._book.addresses.get(each))}
+        return [
+            each
+            for each in await other_clusters.query(self._membership, own, names, wait_s)
+            if each.may_succeed(own) and each.peer.name == names[each.peer.host, each.peer.port]
+        ]
 
     def set_aside(self) -> dict[str, str]:
         """The directories with the data from before a resynchronization, and each one's reason."""

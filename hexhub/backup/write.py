@@ -67,6 +67,8 @@ class Source:
         """Raise StateConflict unless this node's tables are the cluster's."""
         if self.node.former_member:  # backups of its empty hub would displace the cluster's
             problem = "is no longer a cluster member"
+        elif self.node.join_refusal:
+            problem = f"is {self.node.join_refusal}"
         elif self.node.suspended:
             problem = "is suspended and its data is stale"
         else:

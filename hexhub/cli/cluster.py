@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
@@ -173,7 +174,7 @@ def leave(options: Options, skip_copy: bool, as_json: bool) -> None:
     warn_if_not_copied(value)
     print_lost(value)
     # A former member cannot be reached through the hub.
-    if not options.is_remote and not _reopens(options, cleared="removed"):
+    if not options.is_remote and not _reopens(options, lambda state: state["removed"]):
         click.echo("The node left, but does not accept commands yet. Check its log.", err=True)
     show(value, as_json, f"{value['left']} has left the cluster")
 
@@ -187,18 +188,18 @@ def init(options: Options, as_json: bool) -> None:
     Remove the node from the old cluster's load balancer first: it passes health checks again.
     """
     value = options.request("POST", "/cluster/init")
-    if not _reopens(options, cleared="former_member"):
+    if not _reopens(options, inactivity):
         raise Failed("the node did not reopen as a new hub; check its log", 6)
     show(value, as_json, f"{value['node']} is now a separate hub")
 
 
-def _reopens(options: Options, *, cleared: str) -> bool:
-    """Wait until the node accepts commands again, with this flag of its status cleared."""
+def _reopens(options: Options, is_pending: Callable[[dict[str, Any]], object]) -> bool:
+    """Wait until the node accepts commands again, and its status no longer matches."""
     deadline = time.monotonic() + REOPEN_S
     while time.monotonic() < deadline:
         with suppress(Failed):  # the node is reopening
             state = read_state(options)
-            if state["quorum"] and not state[cleared]:
+            if state["quorum"] and not is_pending(state):
                 return True
         time.sleep(0.1)
     return False

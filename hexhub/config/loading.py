@@ -146,6 +146,11 @@ def _check(config: Config) -> None:
             f"CLUSTERING_ENABLED=true needs an address that other nodes can reach, not "
             f"{config.cluster_advertise}: set CLUSTER_ADVERTISE"
         )
+    if config.cluster_join and config.clustering_enabled:
+        raise CannotStart(
+            "CLUSTER_JOIN cannot be combined with CLUSTERING_ENABLED=true, which may form a new "
+            "cluster: unset one of them"
+        )
     if config.cluster_role == "replica" and not config.clustering_enabled:
         raise CannotStart(
             "CLUSTER_ROLE=replica needs CLUSTERING_ENABLED=true. To join manually, unset it and "

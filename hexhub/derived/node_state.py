@@ -75,7 +75,7 @@ class NodeState:
     @property
     def current(self) -> State:
         """The state, with its cause and the way out."""
-        if self._node.former_member:
+        if self._node.former_member and not self._node.superseded:
             return FORMER_MEMBER
         if reason := self._node.suspended:
             return State("suspended", reason, reason, "see docs/operations/copies-and-rollbacks.md")
@@ -86,11 +86,12 @@ class NodeState:
         join, init = f"`hexhub cluster join {subject}`", "`hexhub cluster init` to start a new hub"
         match evidence.kind:
             case "successor":
+                options = f"{'--replica ' if self._node.replica else ''}--force --discard {me}"
                 return State(
                     "superseded",
                     "superseded by a restored or recovered hub",
                     f"the restored or recovered hub at {subject} has taken over from this one",
-                    f"run `hexhub cluster join {subject} --force --discard {me}`. To return to "
+                    f"run `hexhub cluster join {subject} {options}`. To return to "
                     "this node's data instead, stop that hub and run `hexhub takeover` here",
                 )
             case "setting":
@@ -111,9 +112,9 @@ class NodeState:
         return markers.read(self._node.settings.directory, SEPARATE_HUB) is not None
 
     def start_separate_hub(self) -> None:
-        """Ignore all evidence that this empty node belongs to another hub. Raises OSError."""
+        """From the next start, ignore evidence that this node has another hub. Raises OSError."""
         markers.write(self._node.settings.directory, SEPARATE_HUB)
-        self.record(None)
+        markers.clear(self._node.settings.directory, EVIDENCE)
 
     def is_overruled(self, taken_over_at: datetime) -> bool:
         """Whether this cluster's own takeover is later than another's."""

@@ -377,12 +377,10 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
     if hub.backlogs.backfill is not None:
         tasks.append(hub.backlogs.backfill.task())
     await stack.enter_async_context(hub.tasks.running(tasks))
-    # The tables stay blank, so that the node can join a cluster without --force. After a takeover
-    # of a foreign location, the node becomes active without reopening, and needs its administrator.
-    evidence = hub.state.evidence
-    if hub.state.is_active or (evidence is not None and evidence.kind == "location"):
-        await _first_administrator(config, hub)
-    if hub.state.is_active and hub.node.leading:
+    if not hub.state.is_active:
+        return  # its tables stay blank, so that it can join a cluster without --force
+    await _first_administrator(config, hub)
+    if hub.node.leading:
         await hub_config.resume(hub, at_start=True)
 
 

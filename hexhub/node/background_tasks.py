@@ -77,7 +77,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub_config_watcher.task(hub, shared=config.apply_shared)
     yield hub_config.task(hub)
     yield from cluster_join_audit.tasks(hub)
-    yield from empty_hub.tasks(hub)
+    yield from empty_hub.tasks(hub, config)
     yield from storage_tasks.configured(hub, config)
     if config.advisories_url is not None and not config.offline:
         yield AdvisoryFeed(

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from hexhub.backup import copied_tables
+from hexhub.config import Config
 from hexhub.domain.operations import empty_node
 from hexhub.hub import Hub
 from hexhub.schema import Release
@@ -16,10 +17,10 @@ INTERVAL_S = 3.0
 REASON = "its empty hub was replaced by a restored one"
 
 
-def tasks(hub: Hub) -> Iterator[Task]:
-    """Yield the task that looks for a restored hub, if this node discovers its cluster."""
-    if hub.node.clustered and hub.node.settings.clustering:
-        yield Task("restored_hub", partial(join_restored_hub, hub), INTERVAL_S, while_inactive=True)
+def tasks(hub: Hub, config: Config) -> Iterator[Task]:
+    """Yield the task that looks for a restored hub, if this node joins its cluster automatically."""
+    if hub.node.clustered and (config.clustering_enabled or config.cluster_join):
+        yield Task("restored_hub", partial(join_restored_hub, hub), INTERVAL_S)
 
 
 async def join_restored_hub(hub: Hub) -> None:
@@ -31,6 +32,8 @@ async def join_restored_hub(hub: Hub) -> None:
         unused = empty_node.is_blank(view)
     # Settings create accounts in an empty hub too, but a hub that only mirrors is in real use.
     replaceable = unused or takeovers.location_to_restore(hub) is not None
+    # With CLUSTER_JOIN alone, discovery was not chosen, and may find an unrelated hub.
+    replaceable = replaceable and node.settings.clustering
     absent = {member.name for member in node.members() if not member.reachable}
     if not (replaceable or absent):
         return

@@ -38,6 +38,7 @@ class StateWatcher:
         self._target = config.cluster_join
         # mDNS and the local checkout also find unrelated hubs.
         self._has_listed_peers = config.cluster_discovery_type != "mdns"
+        self._is_started = False
         hub.node.report = self._report
 
     def _report(self) -> bytes:
@@ -50,6 +51,7 @@ class StateWatcher:
         """Return the task that repeats the check, and follows CLUSTER_JOIN."""
 
         async def step() -> None:
+            self._is_started = True
             await self.check()
             await self._join()
 
@@ -69,15 +71,20 @@ class StateWatcher:
     async def check(self) -> None:
         """Record new evidence, or that the recorded one no longer holds."""
         state, node = self._state, self._hub.node
-        if node.former_member or node.suspended:
+        # An old voter that reaches a successor first takes its response for a removal.
+        if node.suspended or (node.former_member and not node.removed):
             return
         if state.evidence is not None and not self._has_ended(state.evidence):
             if state.evidence.kind != "successor" and (told := self._told_to_join()):
                 state.record(told)
             return
         found = await self._find_successor() or await self._find_existing_hub()
-        if not self._hub.reopen.is_set():
-            state.record(found)
+        if self._hub.reopen.is_set():
+            return
+        was_unjoined = state.evidence is not None and not node.superseded
+        state.record(found)
+        if was_unjoined and found is None and self._is_started:
+            self._hub.reopen.set()  # a new hub creates its first administrator at startup
         if found is not None and found.kind == "successor":
             await self._hub.files.collector.ownership.unregister_writer()
 
@@ -105,19 +112,18 @@ class StateWatcher:
         return None
 
     def _is_empty(self) -> bool:
+        """With CLUSTERING_ENABLED, a single member is only the first of a cluster that is forming."""
         node = self._hub.node
-        with self._hub.store.view() as view:
-            is_blank = empty_node.is_blank(view)
-        if not is_blank or len(node.members()) > 1 or node.former_member:
+        if node.settings.clustering or node.former_member or len(node.members()) > 1:
             return False
-        return not (copied_tables.is_copy(node) or self._state.is_separate_hub)
+        with self._hub.store.view() as view:
+            is_unused = empty_node.is_unused(view)
+        return is_unused and not (copied_tables.is_copy(node) or self._state.is_separate_hub)
 
     def _told_to_join(self) -> Evidence | None:
-        # All nodes may share one settings file, in which the first node finds its own name.
-        target, me = self._target, self._hub.node.settings.name
-        if target is None or target.partition("@")[0] == me or not self._is_empty():
+        if self._target is None or not self._is_empty():
             return None
-        return self._evidence("setting", target)
+        return self._evidence("setting", self._target)
 
     async def _find_existing_hub(self) -> Evidence | None:
         if told := self._told_to_join():
@@ -136,6 +142,12 @@ class StateWatcher:
     async def _join(self) -> None:
         evidence = self._state.evidence
         if evidence is None or evidence.kind != "setting" or self._hub.reopen.is_set():
+            return
+        if evidence.subject.partition("@")[0] == self._hub.node.settings.name:
+            self._state.join_error = "that is this node, whose volume may have been lost"
+            return
+        if not self._is_empty():
+            self._state.join_error = "it has data by now, which only `hexhub cluster join` discards"
             return
         try:
             await cluster_members.join(self._hub, OPERATOR, evidence.subject, None)

@@ -153,7 +153,7 @@ def test_an_empty_node_becomes_a_hub_without_evidence_or_on_request(site):
 def test_an_empty_node_on_another_hubs_storage_is_unjoined(site, way_out):
     shared = {"STORAGE_PATH": str(site.folder / "objects")}
     first = site.first(**shared)
-    second = site.start("hub2", **shared)
+    second = site.start("hub2", HEXHUB_ADMIN_USER="root", **ADMIN, **shared)
     assert_inactive(second, "unjoined", "hexhub backup restore")
     if way_out == "join":
         second.command("cluster", "join", site.address("hub1"))
@@ -165,7 +165,7 @@ def test_an_empty_node_on_another_hubs_storage_is_unjoined(site, way_out):
     else:
         del second.environment["STORAGE_PATH"]
         restart(second)
-    return wait_for_state(second, "active")
+    return until(lambda: "root" in second.try_command("user", "list").stdout, "an active hub")
 
 
 def test_restoring_an_intact_cluster_ends_in_one_hub(site):
@@ -201,12 +201,13 @@ def test_a_restore_can_be_undone_and_a_staging_hub_supersedes_nothing(site):
     first.must_publish(package("later"), site.key)
     first.command("cluster", "status", "--wait")
     first.stop()
-    staging = site.start("staging", CLUSTER_NODES=",".join(map(site.address, NAMES)))
+    staging = site.start("staging", CLUSTER_PORT=str(site.ports["hub1"]))  # only the name differs
     site.restore(staging)
     staging.command("takeover", "--yes")
     restart(second)  # a start checks for successors before it listens
-    until(lambda: second.healthy_among(2), "a quorum")
+    until(second.has_tables, "a start")
     assert [node.state()["state"] for node in (second, third, staging)] == ["active"] * 3
+    staging.stop()
 
     site.restore(first)
     first.command("takeover", "--yes")
@@ -229,11 +230,40 @@ def test_voters_that_return_after_a_recovery_are_superseded(site):
     first.command("cluster", "recover", "--discard-others", "hub2", "hub3")
     first.start()
     first.command("takeover", "--yes")
-    for node in others:
-        node.launch()
-    for node in others:
+    for node in others:  # the first has no quorum
+        node.start()
         until(node.has_tables, "a start")
-        assert_inactive(node, "superseded", "hexhub cluster join")
+        assert_inactive(node, "superseded", f"--force --discard {node.name}")
+
+
+def test_a_hub_that_only_mirrors_is_never_unjoined(site):
+    first = site.start("hub1")
+    first.command("rules", "deny", "evil")
+    second = site.start("hub2", CLUSTER_JOIN=site.address("hub1"))
+    Members([first, second]).wait_until_healthy()
+    for command in ("leave", "init"):
+        first.command("cluster", command)
+    restart(second)  # a start checks for evidence before it listens
+    assert (second.state()["state"], "evil" in second.command("rules", "list")) == ("active", True)
+
+
+@pytest.mark.parametrize("names_itself", [True, False])
+def test_nodes_that_lost_their_volumes_end_in_the_restored_hub(site, names_itself):
+    lost = site.first()
+    site.back_up(lost)
+    lost.kill()
+    join = {"CLUSTER_JOIN": site.address("hub1")}
+    nodes = first, second = (
+        site.start("hub1", **join if names_itself else {}),
+        site.start("hub2", **join),
+    )
+    if names_itself:
+        until(lambda: "is this node" in first.try_command("cluster", "status").stdout, "the cause")
+        assert statuses(first) == statuses(second) == [503] * 3
+    else:
+        Members(nodes).wait_until_healthy()
+    site.restore(first)
+    assert_one_hub(site, nodes, "oak")
 
 
 def test_backups_continue_under_a_leader_without_the_settings(site):

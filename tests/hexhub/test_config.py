@@ -148,7 +148,20 @@ def test_a_name_of_the_design_works_bare_and_with_the_prefix(name: str) -> None:
 def test_every_bare_name_of_the_design_is_known_and_no_other() -> None:
     settings = {setting.name for setting in describe(configured())}
     bare = {name for name in settings if not name.startswith("HEXHUB_")}
-    assert bare == {*OTHER, "TLS_CERT", "TLS_KEY"} - {"MNESIA_DIR"}
+    assert bare == {*OTHER, "TLS_CERT", "TLS_KEY", "CLUSTER_JOIN"} - {"MNESIA_DIR"}
+
+
+@pytest.mark.parametrize(
+    ("environ", "message"),
+    [
+        ({"CLUSTER_JOIN": "10.0.0.1"}, "must be name@host"),
+        ({"CLUSTER_JOIN": "a@10.0.0.1,b@10.0.0.2"}, "must be name@host"),
+        ({"CLUSTER_JOIN": "a@10.0.0.1", "CLUSTERING_ENABLED": "true"}, "cannot be combined"),
+    ],
+)
+def test_cluster_join_names_one_member_and_excludes_discovery(tmp_path, environ, message):
+    with pytest.raises(CannotStart, match=message):
+        load(environ, checkout=tmp_path)
 
 
 def test_the_prefixed_name_wins() -> None:

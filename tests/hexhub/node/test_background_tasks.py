@@ -19,7 +19,7 @@ NOT_CONFIGURED_HERE = {
     *("advisory_feed", "mirror_names", "mirror_quota", "mirror_survey", "upstream_probe"),
     *("rate_limit_sync", "storage_backfill", "replica_eviction", "replica_sweep", "replica_upload"),
     *("storage_migration", "storage_migration_fetch", "storage_sharing"),
-    *("mirror_poll", "mirror_refresh", "restored_hub"),
+    *("mirror_poll", "mirror_refresh", "restored_hub", "backup_assignment"),
     *("docs_index", "metrics_history", "saved_lists", "tls_certificate"),
 }
 """These need an upstream or a cluster, or start with the listener."""
@@ -41,7 +41,8 @@ async def test_every_documented_task_is_scheduled_and_runs(node, tasks):
     page = (ROOT / "docs/operations/background-tasks.md").read_text()
     documented = dict(re.findall(r"^\| `(\w+)` \| (leader|every node) \|", page, re.MULTILINE))
     assert {
-        name: "leader" if task.leader_only else "every node" for name, task in tasks.items()
+        name: "leader" if task.leader_only or task.is_assigned else "every node"
+        for name, task in tasks.items()
     } == {name: where for name, where in documented.items() if name not in NOT_CONFIGURED_HERE}
     for task in tasks.values():
         async with task.resources():
