@@ -157,15 +157,15 @@ def test_an_empty_node_on_another_hubs_storage_is_unjoined(site, way_out):
     assert_inactive(second, "unjoined", "hexhub backup restore")
     if way_out == "join":
         second.command("cluster", "join", site.address("hub1"))
-        return assert_one_hub(site, [first, second], "oak")
-    if way_out == "takeover":
+        assert_one_hub(site, [first, second], "oak")
+    elif way_out == "takeover":
         first.stop()
         assert second.try_command("takeover", "--yes").code == 5
         second.command("takeover", "--yes", "--force")
     else:
         del second.environment["STORAGE_PATH"]
         restart(second)
-    return until(lambda: "root" in second.try_command("user", "list").stdout, "an active hub")
+    until(lambda: "root" in second.try_command("user", "list").stdout, "the first administrator")
 
 
 def test_restoring_an_intact_cluster_ends_in_one_hub(site):
