@@ -47,7 +47,8 @@ def expressions() -> list[str]:
 
 async def test_every_metric_of_the_dashboard_and_the_alerts_is_there(tmp_path: Path) -> None:
     upstream = {"upstream_enabled": "true", "upstream_repo_url": "http://127.0.0.1:9"}
-    async with hubs.running(tmp_path, **upstream) as hub:
+    backups = {"hexhub_backup_dir": str(tmp_path / "backups")}
+    async with hubs.running(tmp_path, **upstream, **backups) as hub:
         await hub.nobody.get("/names")
         await hub.hub.node.snapshot()
         text = await scraped(hub)

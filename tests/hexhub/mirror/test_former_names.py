@@ -81,7 +81,8 @@ async def test_deleting_an_allowed_fork_serves_the_upstream_package(pair, how, w
     await operate(pair, upstream_names.allow, "hexpm", "pine", wins)
     await host(pair, "hexpm", "pine")
     await delete(pair, how, "hexpm", "pine")
-    await PrivateNames(pair.hub.hub.mirror, pair.hub.hub.store).backfill()
+    mirror = pair.hub.hub.mirror
+    await PrivateNames(mirror.upstream, mirror.verified).backfill()
     assert (await is_served(pair, "pine"), conflicts(pair)) == (True, [])
 
 
@@ -132,7 +133,7 @@ async def test_upgrade_withholds_deleted_names_except_those_already_served(pair)
     assert await is_served(pair, "served")  # as under 0.3.0
     await hub.mirror.copies.wait_until_stored("packages/served")
     await hub.mirror.copies.flush()
-    await PrivateNames(hub.mirror, hub.store).backfill()
+    await PrivateNames(hub.mirror.upstream, hub.mirror.verified).backfill()
     assert [name for name in deleted if await is_served(pair, name)] == ["served"]
     with hub.store.view() as view:
         assert {row.name for row in view.scan(FormerName)} == set(deleted)

@@ -15,6 +15,7 @@ from tests.hexhub.packages import package
 KEYS = {
     "node",
     "cluster",
+    "state",
     "role",
     "replica",
     "stale_seconds",

@@ -14,8 +14,7 @@ import pytest
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
-from hexhub.domain.rules import release_rules, upstream_names
-from hexhub.domain.rules.release_rules import RuleSet
+from hexhub.domain.rules import evaluation, release_rules, upstream_names
 from hexhub.formats import osv
 from hexhub.mirror import upstream_rows
 from hexhub.sites.web.packages import cached_packages
@@ -140,13 +139,13 @@ async def test_rules_are_not_shown_outside_their_repository(hub, member):
 
 async def test_releases_are_evaluated_once_and_only_where_needed(hub, member, monkeypatch):
     user, browser = member
-    evaluated, evaluate = [], RuleSet.evaluate
+    evaluated, evaluate = [], evaluation._decide
 
-    def record(self, name, version, *facts):
+    def record(rules, name, version, *facts):
         evaluated.append(version)
-        return evaluate(self, name, version, *facts)
+        return evaluate(rules, name, version, *facts)
 
-    monkeypatch.setattr(RuleSet, "evaluate", record)
+    monkeypatch.setattr(evaluation, "_decide", record)
     await add_rule(hub, "deny core < 1.1.0", "acme")
     await browser.get("/packages")
     assert evaluated == ["1.1.0"]
@@ -247,12 +246,13 @@ async def test_a_large_upstream_package_is_read_off_the_event_loop(pair, monkeyp
 
     record(upstream_rows, "to_release_row")
     record(advisories, "with_local_advisories")
-    for module in ("repositories.merged", "sites.shared.upstream_packages"):
+    for module in ("mirror.verdicts", "sites.shared.upstream_packages"):
         monkeypatch.setattr(f"hexhub.{module}.OFF_LOOP_RELEASES", 0)
     assert snippets(await Browser(pair.hub).get("/packages/pine?show=versions"))
     assert len(threads) == 2
     assert threading.current_thread() not in threads.values()
     threads.clear()
+    await add_rule(pair.hub, "retired")  # the registry would otherwise reuse the page's verdicts
     assert (await registry_package(pair.hub, "pine", base="/repo")).releases
     assert threads["with_local_advisories"] is not threading.current_thread()
 
