@@ -196,9 +196,13 @@ class Model:
             await self.world.advance(hours=25)
             found = {release: await gate(self.user, *release) for release in RELEASES}
             await poll(self.outside)
-        assert found == {
-            release: {"removed" if release in self.removed else "passed"} for release in RELEASES
-        }, self.log
+        for release, kinds in found.items():
+            if release not in self.removed:
+                assert kinds == {"passed"}, (release, self.log)
+            elif "removed" in self.known["outside"].get(release, ()):
+                assert "removed" in kinds, (release, self.log)
+            else:  # its package may have been evicted before the hub saw the removal
+                assert kinds & {"removed", "unknown"}, (release, self.log)
         for name in NAMES:
             served = {version for version in VERSIONS if (name, version) not in self.removed}
             assert (await releases(self.user, f"/repo/packages/{name}")).keys() == served, self.log
