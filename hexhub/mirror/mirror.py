@@ -110,12 +110,10 @@ class Mirror:
         return await self.verified.entries(path)
 
     async def package(
-        self, name: str, *, newer_than: datetime | None = None, trust_lists: bool = False
+        self, name: str, *, newer_than: datetime | None = None
     ) -> tuple[CacheResult, wire.RegistryPackage]:
         """Like `ReleaseStatuses.package`, for callers that need only the entry."""
-        copy, known = await self.releases.package(
-            name, newer_than=newer_than, trust_lists=trust_lists
-        )
+        copy, known = await self.releases.package(name, newer_than=newer_than)
         assert known.entry is not None
         return copy, known.entry
 

@@ -6,6 +6,7 @@ import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import partial
 
 from cluster import ClusterError
 from hexhub.derived.active_rules import ActiveRules
@@ -82,22 +83,28 @@ class ReleaseStatuses:
             raise NotFound  # the entry has only removed releases
         return copy, known
 
+    async def signed_file(self, name: str) -> CacheResult:
+        """Return a package's file for the transparent mirror, which cannot apply facts to it."""
+        await self._names.require_requestable(name)
+        find = partial(self._find, name, None, True)
+        return (await self._cache.read(find, lambda copy: self._files.read_package(copy.row)))[0]
+
     async def _read(
         self, name: str, newer_than: datetime | None, trust_lists: bool, is_checked: bool
     ) -> tuple[CacheResult, KnownPackage]:
-        path = f"packages/{name}"
-
-        async def find() -> CacheResult:
-            return await self._cache.get(
-                path,
-                self._files.package,
-                newer_than=newer_than,
-                patient=not trust_lists,
-                listed=await self._poller.confirmation(path) if trust_lists else None,
-            )
-
         return await self._cache.read(
-            find, lambda copy: self._files.facts.read(name, copy.row, lists=is_checked)
+            partial(self._find, name, newer_than, trust_lists),
+            lambda copy: self._files.facts.read(name, copy.row, lists=is_checked),
+        )
+
+    async def _find(self, name: str, newer_than: datetime | None, trust_lists: bool) -> CacheResult:
+        path = f"packages/{name}"
+        return await self._cache.get(
+            path,
+            self._files.package,
+            newer_than=newer_than,
+            patient=not trust_lists,
+            listed=await self._poller.confirmation(path) if trust_lists else None,
         )
 
     async def cached_package(self, name: str) -> KnownPackage:

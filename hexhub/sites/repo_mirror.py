@@ -56,7 +56,7 @@ async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -
     async def find() -> CacheResult:
         if path in ("names", "versions"):
             return await mirror.listing(path)
-        return (await mirror.package(_name(path), trust_lists=True))[0]
+        return await mirror.releases.signed_file(_name(path))
 
     topic = path.removeprefix("packages/") if "/" in path else ""
     return await _serve(

@@ -75,7 +75,7 @@ async def test_confirmed_package_is_served_without_a_request_after_a_weekend(pol
 async def test_polls_renew_the_cached_response_until_they_fail(polled, path, monkeypatch):
     await polled.get(path)
     with monkeypatch.context() as patch:
-        patch.setattr(ReleaseStatuses, "package", None)  # the handler must not run
+        patch.setattr(ReleaseStatuses, "_find", None)  # the handler must not run
         await poll(polled, minutes=45)
         response = await polled.get(path)
     assert response.status == 200
