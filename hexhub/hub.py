@@ -312,7 +312,7 @@ class Hub:
     @cached_property
     def tasks(self) -> TaskRunner:
         """The supervisor of this node's background tasks."""
-        # A former member leads an empty hub, whose backups would displace the cluster's.
+        # An inactive node can lead a hub of its own, whose backups would displace the cluster's.
         return TaskRunner(
             lambda: self.node.leading and self.state.is_active,
             self.clock,

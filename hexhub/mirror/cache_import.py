@@ -89,7 +89,7 @@ class CacheImport:
             return True
 
     def add_facts(self, records: Iterable[ReleaseFacts]) -> None:
-        """Merge another hub's records. They are unsigned, so only what can block is retained."""
+        """Merge another hub's flags, listings and entry times. Other unsigned facts are ignored."""
         store = self._files.facts.store
         for each in records:
             blank = store.blank(each.package, each.version)

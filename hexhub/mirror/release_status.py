@@ -1,4 +1,4 @@
-"""Fetches upstream packages with their facts, and states what is known about a release."""
+"""Fetches upstream packages with their facts, and determines the status of a release."""
 
 from __future__ import annotations
 
