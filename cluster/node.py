@@ -501,6 +501,11 @@ class Node:
                 return peer.member in self.voter_ids and not state.rebuilding
         return False
 
+    @property
+    def ancestors(self) -> tuple[str, ...]:
+        """The IDs of the clusters from which this one was restored or recovered, oldest first."""
+        return () if self._raft is None else self._raft.history.ancestors
+
     async def find_restored_peers(self) -> dict[str, Address]:
         """The discovered or known nodes, by name, whose cluster was restored from another one's data.
 
@@ -755,7 +760,7 @@ class Node:
             words=log_entries.VERSION,
             address=self._at,
             process=self._incarnation,
-            ancestors=() if self._raft is None else self._raft.history.ancestors,
+            ancestors=self.ancestors,
         )
 
     def _rejection_reason(self, peer: Hello) -> tuple[str, bool]:

@@ -243,6 +243,7 @@ class Hub:
     """The services of one node. `url` is the public base URL, without a trailing slash."""
 
     node: Node
+    state: NodeState
     store: Store
     storage: Storage
     keys: HubKeys
@@ -312,17 +313,7 @@ class Hub:
     @cached_property
     def tasks(self) -> TaskRunner:
         """The supervisor of this node's background tasks."""
-        # An inactive node can lead a hub of its own, whose backups would displace the cluster's.
-        return TaskRunner(
-            lambda: self.node.leading and self.state.is_active,
-            self.clock,
-            is_paused=lambda: self.state.evidence is not None,
-        )
-
-    @cached_property
-    def state(self) -> NodeState:
-        """Whether this node is part of the live hub."""
-        return NodeState(self.node)
+        return TaskRunner(lambda: self.node.leading, self.clock, is_allowed=self.state.allows)
 
     @property
     def anonymous_read(self) -> str:

@@ -46,6 +46,8 @@ class Task:
     """Whether this node runs the task now, if the cluster needs it once but not on its leader."""
     while_inactive: bool = False
     """Whether the task also runs on a node that is not part of the live hub."""
+    on_copy: bool = True
+    """False if the task stores objects, which a copy must not. A copy runs no leader task either."""
     wake: asyncio.Event | None = None
     """Setting this event starts the next run early."""
     debounce_s: float = 0.0
@@ -95,9 +97,9 @@ class TaskRunner:
         self,
         is_leader: Callable[[], bool] = lambda: True,
         clock: Clock = SYSTEM_CLOCK,
-        is_paused: Callable[[], bool] = lambda: False,
+        is_allowed: Callable[[Task], bool] = lambda _: True,
     ) -> None:
-        self._is_paused = is_paused
+        self._is_allowed = is_allowed
         self._is_leader = is_leader
         self.clock = clock
         self.statuses: dict[str, TaskStatus] = {}
@@ -199,7 +201,7 @@ class TaskRunner:
                 delay = task.interval_s
 
     def _runs_here(self, task: Task) -> bool:
-        if self._is_paused() and not task.while_inactive:
+        if not self._is_allowed(task):
             return False
         if task.is_assigned is not None:
             return task.is_assigned()

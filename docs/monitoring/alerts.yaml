@@ -163,10 +163,10 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} detected a copied member or replaced its tables: run hexhub doctor"}
       - alert: HexHubNodeInactive
-        expr: hexhub_node_state{job="hexhub", state=~"unjoined|superseded"} == 1 unless ignoring (state) hexhub_node_former_member{job="hexhub"} == 1
+        expr: hexhub_node_state{job="hexhub", state=~"unjoined|copy|superseded"} == 1 unless ignoring (state) hexhub_node_former_member{job="hexhub"} == 1
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} is {{ $labels.state }} and serves no clients: run hexhub cluster status"}
+        annotations: {summary: "{{ $labels.instance }} is not part of the live hub ({{ $labels.state }}): run hexhub cluster status"}
       - alert: HexHubNodeOutOfService
         expr: hexhub_node_drained{job="hexhub"} + hexhub_node_former_member{job="hexhub"} > 0
         for: 2h

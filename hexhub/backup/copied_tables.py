@@ -38,6 +38,13 @@ def _record(tx: Transaction, now: datetime) -> None:
     copied_hubs.record_copy(tx, now)
 
 
+def awaits_takeover(node: Node) -> bool:
+    """Whether the tables were copied, and no takeover has followed."""
+    with node.store.view() as view:
+        is_recorded = copied_hubs.copied_at(view) is not None
+    return is_recorded or (node.settings.directory / NAME).exists()
+
+
 def is_copy(node: Node) -> bool:
     """Whether the node's tables are marked as a copy, by a setting or by the marker file."""
     with node.store.view() as view:

@@ -99,6 +99,11 @@ class Schedule(ABC):
         async with self._open_briefly() as destination:
             return await self._check_ownership(destination, source)
 
+    async def poll_original(self, source: Source) -> bool:
+        """See `Rule.poll_original`."""
+        async with self._open_briefly() as destination:
+            return await self.ownership(source).rule.poll_original(destination)
+
     async def claim(self, source: Source, *, force: bool = False) -> None:
         """Make this cluster the owner. The previous owner stops before its next change."""
         found = await self._stored_clusters()

@@ -16,6 +16,8 @@ def check_membership(options: Options) -> Iterator[Finding]:
     state = read_state(options)
     if inactive := inactivity(state):
         yield Finding("membership", "bad", *inactive)
+    elif state.get("state") == "copy":
+        yield Finding("membership", "note", state["state_reason"], state["next_step"])
     elif state.get("drained"):
         yield Finding("membership", "note", "this node is drained", "hexhub cluster undrain")
     yield from identity_findings(state)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from hexhub.cli.checks_local import Finding
 from hexhub.cli.failures import explain_unknown_route
 from hexhub.cli.node import Failed, Options
-from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
+from hexhub.storage.ownership import DETACHED_ADVICE, RESTORE_ADVICE, describe_empty_hub
 
 CLAIM = "if no other cluster uses this storage, run `hexhub storage claim`"
 TAKEOVER = "stop all but one copy of this hub, then run `hexhub takeover` on the remaining one"
@@ -52,6 +52,8 @@ def _check_collection(options: Options) -> Iterator[Finding]:
         return
     if status.get("needs_restore"):
         yield Finding("storage", "bad", describe_empty_hub("the storage"), RESTORE_ADVICE)
+    elif status.get("detached"):
+        yield Finding("storage", "bad", status["problem"], DETACHED_ADVICE)
     elif status.get("diverged"):
         yield Finding(about, "bad", f"disabled: {status['problem']}", TAKEOVER)
     elif status["problem"]:

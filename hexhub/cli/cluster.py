@@ -91,6 +91,8 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
         summary += "this node was removed from its cluster and rejects writes until it rejoins\n"
     if inactive := inactivity(value):
         summary += f"{inactive[0]}. It does not serve clients: {inactive[1]}\n"
+    if value.get("state") == "copy" and value.get("state_reason"):
+        summary += f"{value['state_reason']}. It serves only reads: {value['next_step']}\n"
     if value.get("drained"):
         summary += with_hub(
             "this node is drained: `hexhub cluster undrain` returns it to service\n"

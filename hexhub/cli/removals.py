@@ -61,6 +61,9 @@ def show_removal(value: dict[str, Any], as_json: bool) -> None:
     if "version" in value:
         what = f"version {value['version']} of {what}"
     show(value, as_json, f"Removed {what}; it cannot be published again")
+    if problem := value.get("erasure_problem"):
+        warning = f"its files are not deleted yet, because {problem}. See `hexhub doctor`."
+        click.echo(f"hexhub: warning: {warning}", err=True)
 
 
 @package.command("move")

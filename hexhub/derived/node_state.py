@@ -17,10 +17,11 @@ import structlog
 
 from cluster import Node, markers
 from hexhub.domain.operations import copied_hubs
+from hexhub.task_runner import Task
 
-Name: TypeAlias = Literal["active", "unjoined", "superseded", "suspended"]
+Name: TypeAlias = Literal["active", "unjoined", "copy", "superseded", "suspended"]
 NAMES: tuple[Name, ...] = get_args(Name)
-Kind: TypeAlias = Literal["setting", "peer", "location", "successor"]
+Kind: TypeAlias = Literal["setting", "peer", "location", "original", "successor"]
 
 EVIDENCE = "inactive"
 SEPARATE_HUB = "separate-hub"
@@ -57,9 +58,11 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
 
 class NodeState:
     def __init__(self, node: Node) -> None:
-        self._node = node
+        self.node = node
         self.cluster = node.status().cluster
         self.evidence: Evidence | None = None
+        self.may_be_copy = False
+        """Whether a restored hub is still waiting for a response of its original."""
         self.join_error = ""
         """Why the last attempt to follow CLUSTER_JOIN failed."""
         self.joining = asyncio.Lock()
@@ -68,31 +71,58 @@ class NodeState:
 
     @property
     def is_active(self) -> bool:
-        """Whether this node serves clients and runs background tasks. Cheap enough per request."""
-        node = self._node
+        """Whether this node serves every request. Cheap enough per request."""
+        node = self.node
         return self.evidence is None and not (node.former_member or node.suspended)
+
+    @property
+    def is_copy(self) -> bool:
+        """Whether this node belongs to a restored or recovered hub whose original is running."""
+        return self.evidence is not None and self.evidence.kind == "original"
+
+    @property
+    def serves_reads(self) -> bool:
+        """Whether this node is a member of the live hub, or of a copy."""
+        return self.is_active or self.current.name == "copy"
+
+    def allows(self, task: Task) -> bool:
+        """Whether a background task may run in this state."""
+        if task.while_inactive:
+            return True
+        if self.is_copy or self.may_be_copy:
+            return task.on_copy and not task.leader_only
+        # A former member can lead a hub of its own, whose emails and webhooks nobody expects.
+        return self.is_active if task.leader_only else self.evidence is None
 
     @property
     def current(self) -> State:
         """The state, with its cause and the way out."""
-        if self._node.former_member and not self._node.superseded:
+        if self.node.former_member and not self.node.superseded:
             return FORMER_MEMBER
-        if reason := self._node.suspended:
+        if reason := self.node.suspended:
             return State("suspended", reason, reason, "see docs/operations/copies-and-rollbacks.md")
         return ACTIVE if self.evidence is None else self._describe(self.evidence)
 
     def _describe(self, evidence: Evidence) -> State:
-        subject, me = evidence.subject, self._node.settings.name
+        subject, me = evidence.subject, self.node.settings.name
         join, init = f"`hexhub cluster join {subject}`", "`hexhub cluster init` to start a new hub"
         match evidence.kind:
             case "successor":
-                options = f"{'--replica ' if self._node.replica else ''}--force --discard {me}"
+                options = f"{'--replica ' if self.node.replica else ''}--force --discard {me}"
                 return State(
                     "superseded",
                     "superseded by a restored or recovered hub",
                     f"the restored or recovered hub at {subject} has taken over from this one",
                     f"run `hexhub cluster join {subject} {options}`. To return to "
                     "this node's data instead, stop that hub and run `hexhub takeover` here",
+                )
+            case "original":
+                return State(
+                    "copy",
+                    "read-only copy of a running hub",
+                    f"this hub is a copy, and its original is still using {subject}",
+                    "to replace the original, stop it and run `hexhub takeover` here. For a "
+                    "writable staging hub, configure other storage and backup locations",
                 )
             case "setting":
                 failure = f": {self.join_error}" if self.join_error else ""
@@ -104,21 +134,26 @@ class NodeState:
             case "location":
                 reason = f"this node is empty, and {subject} holds the data of another hub"
                 step = f"run `hexhub cluster join` or `hexhub backup restore`, or {init}"
+                if self.node.settings.clustering:
+                    step = (
+                        "run `hexhub backup restore` on one node, configure other locations, or "
+                        "run `hexhub takeover --force` to start a new hub and let that data expire"
+                    )
         return State("unjoined", "not joined to its hub yet", reason, step)
 
     @property
     def is_separate_hub(self) -> bool:
         """Whether the operator ran `cluster init` on this data directory."""
-        return markers.read(self._node.settings.directory, SEPARATE_HUB) is not None
+        return markers.read(self.node.settings.directory, SEPARATE_HUB) is not None
 
     def start_separate_hub(self) -> None:
         """From the next start, ignore evidence that this node has another hub. Raises OSError."""
-        markers.write(self._node.settings.directory, SEPARATE_HUB)
-        markers.clear(self._node.settings.directory, EVIDENCE)
+        markers.write(self.node.settings.directory, SEPARATE_HUB)
+        markers.clear(self.node.settings.directory, EVIDENCE)
 
     def is_overruled(self, taken_over_at: datetime) -> bool:
         """Whether this cluster's own takeover is later than another's."""
-        with self._node.store.view() as view:
+        with self.node.store.view() as view:
             own = copied_hubs.taken_over_at(view, self.cluster)
         return own is not None and own >= taken_over_at
 
@@ -127,8 +162,8 @@ class NodeState:
         if evidence == self.evidence:
             return
         self._apply(evidence)
-        self._node.store.invalidate_all(self._node.store.applied)  # cached responses must stop too
-        state, directory = self.current, self._node.settings.directory
+        self.node.store.invalidate_all(self.node.store.applied)  # cached responses must stop too
+        state, directory = self.current, self.node.settings.directory
         log = structlog.get_logger()
         log.warning("node state changed", state=state.name, reason=state.reason)
         try:
@@ -140,14 +175,17 @@ class NodeState:
             log.error("cannot store the node's state", reason=str(error))
 
     def _apply(self, evidence: Evidence | None) -> None:
-        self.evidence = evidence
-        self._node.superseded = evidence is not None and evidence.kind == "successor"
-        self._node.join_refusal = self._describe(evidence).summary if evidence else ""
+        self.evidence, self.may_be_copy = evidence, False
+        self.node.superseded = evidence is not None and evidence.kind == "successor"
+        # A drill can have several nodes, and a cluster must form before it can take over.
+        is_forming = self.node.settings.clustering and not self.node.superseded
+        is_closed = evidence is not None and not (self.is_copy or is_forming)
+        self.node.join_refusal = self._describe(evidence).summary if evidence and is_closed else ""
 
     def _read(self) -> Evidence | None:
         """A damaged file must not prevent a start. The evidence is then found again."""
         try:
-            text = markers.read(self._node.settings.directory, EVIDENCE)
+            text = markers.read(self.node.settings.directory, EVIDENCE)
             found = msgspec.json.decode(text, type=Evidence) if text else None
         except (msgspec.DecodeError, UnicodeDecodeError):
             return None

@@ -2,6 +2,7 @@
 
 Its tables are empty or stale, so it would return false 404 and 401 responses and ignore the
 cluster's rules. Failing the health checks is not enough: load balancers react with a delay.
+A copy serves reads, but a change that it acknowledged would be missing from the live hub.
 """
 
 from __future__ import annotations
@@ -11,14 +12,50 @@ from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API
 
 MONITORING = ("/health", "/metrics", "/api/cluster/")
+ALLOWED_ON_COPY = frozenset(
+    {
+        # Signing in, which is needed to check private data.
+        "/login",
+        "/login/code",
+        "/login/confirm",
+        "/login/confirm/code",
+        "/logout",
+        "/theme",
+        "/oauth/authorize",
+        "/oauth/device",
+        "/oauth/device/authorize",
+        "/api/oauth/device_authorization",
+        "/api/oauth/token",
+        "/oauth/device_authorization",
+        "/oauth/token",
+        # Reads that use POST.
+        "/mcp",
+        "/mcp/oauth",
+        "/check",
+        "/api/check",
+        "/git/{repository}/{name}/git-upload-pack",
+        "/sources/{location*}",
+        f"{ADMIN_API}/mirror/verify",
+        f"{ADMIN_API}/storage/verify",
+        f"{ADMIN_API}/tables/check",
+        # The takeover.
+        f"{ADMIN_API}/backups/claim",
+        f"{ADMIN_API}/storage/claim",
+    }
+)
 
 
 def refuse_clients(call: Call) -> None:
-    """Raise Unavailable unless the request is for monitoring or uses the control socket."""
+    """Raise Unavailable except for monitoring, the control socket, and reads on a copy."""
     is_local = call.route.allow.operator and not call.route.pattern.startswith(ADMIN_API)
-    if not (is_local or call.route.pattern.startswith(MONITORING)):
-        state = call.hub.state.current
-        raise Unavailable(
-            f"This node does not serve clients. Use another node. Cause: {state.summary}. "
-            "For the next step, run `hexhub cluster status` on it."
-        )
+    if is_local or call.route.pattern.startswith(MONITORING):
+        return
+    state = call.hub.state.current
+    is_read = call.route.method == "GET" or call.route.pattern in ALLOWED_ON_COPY
+    if state.name == "copy" and is_read:
+        return
+    refused = "accept changes" if state.name == "copy" else "serve clients"
+    raise Unavailable(
+        f"This node does not {refused}. Use another node. Cause: {state.summary}. "
+        "For the next step, run `hexhub cluster status` on it."
+    )

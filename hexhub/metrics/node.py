@@ -264,7 +264,11 @@ def _raft(hub: Hub) -> Iterator[Metric]:
     yield _gauge("hexhub_raft_commit_index", "Last log entry committed.", state.commit)
     yield _gauge("hexhub_raft_term", "Current term.", state.term)
     # An inactive node may lead a hub of its own, which must not mask a missing leader.
-    current = "" if hub.node.former_member or hub.state.evidence else state.role
+    current = (
+        ""
+        if hub.node.former_member or (hub.state.evidence and not hub.state.is_copy)
+        else state.role
+    )
     yield _gauge("hexhub_raft_is_leader", "1 if this node is the leader.", current == "leader")
     yield _gauge("hexhub_raft_has_quorum", "1 if the node has a quorum for writes.", state.quorum)
     role = GaugeMetricFamily("hexhub_raft_role", "1 for the role of this node.", labels=["role"])

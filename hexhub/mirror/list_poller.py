@@ -67,7 +67,7 @@ class ListPoller:
 
     def task(self) -> Task:
         """The polling task. It starts immediately, so that a restarted node has current lists."""
-        return Task("mirror_poll", self.poll, POLL_EVERY_S, initial_delay_s=0)
+        return Task("mirror_poll", self.poll, POLL_EVERY_S, initial_delay_s=0, on_copy=False)
 
     def note_use(self, path: str) -> None:
         """Note that a client received a cached file. Cheap enough for every response cache hit."""

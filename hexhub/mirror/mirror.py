@@ -289,9 +289,11 @@ class Mirror:
             Task("mirror_quota", self._enforce_quota, interval_s),
         ]
         if not self.is_public:
-            tasks.append(Task("mirror_names", self._fetch_names, None, initial_delay_s=0))
+            tasks.append(
+                Task("mirror_names", self._fetch_names, None, initial_delay_s=0, on_copy=False)
+            )
             return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
-        return [*tasks, Task("mirror_names", self.names.check_names, interval_s)]
+        return [*tasks, Task("mirror_names", self.names.check_names, interval_s, on_copy=False)]
 
     async def _fetch_names(self) -> None:
         """Learn a named upstream's package names, so that they are not sent to another one."""

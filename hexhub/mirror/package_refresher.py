@@ -56,7 +56,9 @@ class PackageRefresher:
 
     def task(self) -> Task:
         """A separate task, so that slow refreshes never delay a poll."""
-        return Task("mirror_refresh", self.run, IDLE_RUN_S, wake=self._poller.finished)
+        return Task(
+            "mirror_refresh", self.run, IDLE_RUN_S, wake=self._poller.finished, on_copy=False
+        )
 
     async def run(self) -> None:
         """Refresh one batch of packages, and write the pending times of use."""

@@ -21,6 +21,7 @@ from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.derived.member_summaries import MemberSummaries
+from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.accounts import first_run_tokens, users
 from hexhub.domain.auth import revocations
@@ -191,9 +192,10 @@ async def open_hub(
         earlier_departure.record(node)
         await copied_tables.replicate(node, now())
         files = await _open_files(stack, config, node, clock)
-        ownership = storage_ownership.enforce(config, node, files.storage, clock)
+        state = NodeState(node)
+        ownership = storage_ownership.enforce(config, state, files.storage, clock)
         migration = await stack.enter_async_context(
-            storage_sharing.enforce(config, node, files.storage, files.spool, clock)
+            storage_sharing.enforce(config, state, files.storage, files.spool, clock)
         )
         docs_search = _open_docs_search(stack, config, store, releases, files.unpacked)
         rendering = Renderer(clock.timings)
@@ -233,6 +235,7 @@ async def open_hub(
         stack.push_async_callback(sources.close)
         hub = Hub(
             node=node,
+            state=state,
             store=store,
             storage=files.storage,
             keys=HubKeys(

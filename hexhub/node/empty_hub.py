@@ -20,7 +20,7 @@ REASON = "its empty hub was replaced by a restored one"
 def tasks(hub: Hub, config: Config) -> Iterator[Task]:
     """Yield the task that looks for a restored hub, if this node joins its cluster automatically."""
     if hub.node.clustered and (config.clustering_enabled or config.cluster_join):
-        yield Task("restored_hub", partial(join_restored_hub, hub), INTERVAL_S)
+        yield Task("restored_hub", partial(join_restored_hub, hub), INTERVAL_S, while_inactive=True)
 
 
 async def join_restored_hub(hub: Hub) -> None:

@@ -22,9 +22,12 @@ def print_banner(config: Config, hub: Hub) -> None:
     with hub.store.view() as view:
         needs_administrator = not users.administrators(view)
     print(f"HexHub {__version__} is running at {hub.url}")
-    if not hub.state.is_active:
-        state = hub.state.current
-        print(f"This node does not serve clients: {state.reason}. Next step: {state.next_step}.")
+    state, evidence = hub.state.current, hub.state.evidence
+    if evidence is not None and evidence.kind == "setting":
+        print(f"This node is joining {evidence.subject}. Check with `hexhub cluster status`.")
+    elif not hub.state.is_active:
+        limit = "serves only reads" if hub.state.serves_reads else "does not serve clients"
+        print(f"This node {limit}: {state.reason}. Next step: {state.next_step}.")
     elif needs_administrator:
         link = f"{hub.url}/first-run?token={hub.first_run_token}"
         path.unlink(missing_ok=True)

@@ -22,6 +22,8 @@ from hexhub.task_runner import Task
 INTERVAL_S = 2.0
 STARTUP_WAIT_S = 3.0
 """A peer or a bucket that does not respond must not delay a start for long."""
+ORIGINAL_INTERVAL_S = 10.0
+"""The interval of the search for a running original, once its response is overdue."""
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -39,6 +41,8 @@ class StateWatcher:
         # mDNS and the local checkout also find unrelated hubs.
         self._has_listed_peers = config.cluster_discovery_type != "mdns"
         self._is_started = False
+        self._first_query_at: float | None = None
+        self._next_query_at = 0.0
         hub.node.report = self._report
 
     def _report(self) -> bytes:
@@ -60,7 +64,7 @@ class StateWatcher:
     async def check_at_startup(self) -> None:
         """Also read the ownership markers, which other tasks do later."""
         hub = self._hub
-        if self._is_empty():
+        if self._is_unused() or self._state.is_copy or copied_tables.awaits_takeover(hub.node):
             with suppress(HubError, OSError, TimeoutError):
                 async with asyncio.timeout(STARTUP_WAIT_S):
                     await hub.files.collector.ownership.refresh()
@@ -75,13 +79,19 @@ class StateWatcher:
         if node.suspended or (node.former_member and not node.removed):
             return
         if state.evidence is not None and not self._has_ended(state.evidence):
-            if state.evidence.kind != "successor" and (told := self._told_to_join()):
+            if state.is_copy and (successor := await self._find_successor()):
+                state.record(successor)
+            elif not node.superseded and (told := self._told_to_join()):
                 state.record(told)
             return
-        found = await self._find_successor() or await self._find_existing_hub()
+        found = (
+            await self._find_successor()
+            or await self._find_original()
+            or await self._find_existing_hub()
+        )
         if self._hub.reopen.is_set():
             return
-        was_unjoined = state.evidence is not None and not node.superseded
+        was_unjoined = state.evidence is not None and not (node.superseded or state.is_copy)
         state.record(found)
         if was_unjoined and found is None and self._is_started:
             self._hub.reopen.set()  # a new hub creates its first administrator at startup
@@ -95,7 +105,11 @@ class StateWatcher:
                 return self._state.is_overruled(evidence.taken_over_at or self._hub.now())
             case "setting":
                 return evidence.subject != self._target
+            case "original":
+                return not self._locations_of_original()
             case "location":
+                if not (self._is_alone() or self._is_unused()):
+                    return True  # another member was started as a new hub
                 statuses = takeovers.locations(self._hub).values()
                 return all(each.state not in ("foreign", "unknown") for each in statuses)
         return False
@@ -111,14 +125,49 @@ class StateWatcher:
                 return self._evidence("successor", str(other.peer), at)
         return None
 
-    def _is_empty(self) -> bool:
+    def _locations_of_original(self) -> list[str]:
+        """The locations that a hub without a takeover shares with its original, or may share."""
+        hub = self._hub
+        if not copied_tables.awaits_takeover(hub.node):
+            return []
+        is_original = hub.files.collector.ownership.rule.is_owned_by_original
+        return [
+            location
+            for location, status in takeovers.locations(hub).items()
+            if is_original(status) or (status.state == "unknown" and not hub.node.replica)
+        ]
+
+    async def _find_original(self) -> Evidence | None:
+        """After a real disaster nothing responds, so only background work waits for a response."""
+        hub, now = self._hub, self._hub.clock.monotonic()
+        locations = self._locations_of_original()
+        self._first_query_at = self._first_query_at or now
+        is_early = now < self._first_query_at + hub.timings.probation_s
+        if locations and self._is_started and (is_early or now >= self._next_query_at):
+            self._next_query_at = now + ORIGINAL_INTERVAL_S
+            for location in locations:
+                with suppress(HubError, OSError, TimeoutError):
+                    async with asyncio.timeout(STARTUP_WAIT_S):
+                        is_running = await takeovers.poll_original(hub, location)
+                    if is_running and copied_tables.awaits_takeover(hub.node):
+                        return self._evidence("original", location)
+        self._state.may_be_copy = is_early and bool(self._locations_of_original())
+        return None
+
+    def _is_alone(self) -> bool:
         """With CLUSTERING_ENABLED, a single member is only the first of a cluster that is forming."""
         node = self._hub.node
-        if node.settings.clustering or node.former_member or len(node.members()) > 1:
+        return not node.settings.clustering and len(node.members()) == 1
+
+    def _is_unused(self) -> bool:
+        node = self._hub.node
+        if node.former_member or self._state.is_separate_hub or copied_tables.is_copy(node):
             return False
         with self._hub.store.view() as view:
-            is_unused = empty_node.is_unused(view)
-        return is_unused and not (copied_tables.is_copy(node) or self._state.is_separate_hub)
+            return empty_node.is_unused(view)
+
+    def _is_empty(self) -> bool:
+        return self._is_alone() and self._is_unused()
 
     def _told_to_join(self) -> Evidence | None:
         if self._target is None or not self._is_empty():
@@ -128,14 +177,12 @@ class StateWatcher:
     async def _find_existing_hub(self) -> Evidence | None:
         if told := self._told_to_join():
             return told
-        if not self._is_empty():
-            return None
-        if self._has_listed_peers:
+        if self._has_listed_peers and self._is_empty():
             for other in await self._hub.node.find_other_clusters(STARTUP_WAIT_S):
                 if (other.members > 1 or _decode(other).is_in_use) and self._is_empty():
                     return self._evidence("peer", str(other.peer))
         for location, status in takeovers.locations(self._hub).items():
-            if status.state == "foreign" and status.needs_restore and self._is_empty():
+            if status.state == "foreign" and status.needs_restore and self._is_unused():
                 return self._evidence("location", location)
         return None
 

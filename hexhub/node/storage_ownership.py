@@ -2,25 +2,31 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from itertools import islice
 
 from cluster import Node, markers
-from hexhub.backup.copied_tables import is_copy
+from hexhub.backup.copied_tables import awaits_takeover, is_copy
 from hexhub.clock import Clock
 from hexhub.config import Config
+from hexhub.derived.node_state import NodeState
 from hexhub.domain.core import objects
 from hexhub.local.mounts import mount_point
+from hexhub.schema import Release
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import Ownership, Rule
 
 SAMPLE_SIZE = 10
 PREDECESSOR = "predecessor"
+VOLUME = "storage-volume"
 
 
 class _Tenant:
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, state: NodeState, *, is_primary: bool) -> None:
         self._node = node
+        self._state = state
+        self._is_primary = is_primary
         if self.predecessor() == node.status().cluster:  # a file-level copy joined its original
             self.set_predecessor(None)
 
@@ -33,6 +39,17 @@ class _Tenant:
         with self._node.store.view() as view:
             return list(islice(objects.referenced_checksums(view), SAMPLE_SIZE))
 
+    def sole_objects(self) -> list[bytes]:
+        node = self._node
+        is_sole_voter = [each.name for each in node.voters()] == [node.settings.name]
+        if not (self._is_primary and is_sole_voter) or awaits_takeover(node):
+            return []
+        with node.store.view() as view:
+            return [each.outer_checksum for each in islice(view.scan(Release), SAMPLE_SIZE)]
+
+    def is_read_only(self) -> bool:
+        return self._state.is_copy
+
     def predecessor(self) -> str | None:
         return markers.read(self._node.settings.directory, PREDECESSOR)
 
@@ -43,13 +60,32 @@ class _Tenant:
             markers.write(self._node.settings.directory, PREDECESSOR, cluster)
 
 
-def enforce(config: Config, node: Node, storage: Storage, clock: Clock) -> Ownership:
-    """Install the ownership policy that guards writes and deletions in `storage`, and return it."""
+def enforce(
+    config: Config, state: NodeState, storage: Storage, clock: Clock, *, is_primary: bool = True
+) -> Ownership:
+    """Install the ownership policy that guards writes and deletions in `storage`, and return it.
+
+    The second storage of a migration is not primary: it lacks the objects until they are copied.
+    """
+    node = state.node
     backend = backend_of(storage)
     rule = Rule(node, "storage", clock)
-    ownership = Ownership(backend, rule, _Tenant(node), private=is_private(config))
+    tenant = _Tenant(node, state, is_primary=is_primary)
+    ownership = Ownership(backend, rule, tenant, private=_was_always_private(config, node))
     backend.guard.policy = ownership
     return ownership
+
+
+def _was_always_private(config: Config, node: Node) -> bool:
+    """A separate volume inside DATA_DIR looks private while it is not mounted."""
+    directory, path = node.settings.directory, str(config.storage_path)
+    was_volume = markers.read(directory, VOLUME) == path
+    if is_private(config):
+        return not was_volume
+    if config.storage_type == "local" and not was_volume:
+        with suppress(OSError):  # a full disk must not prevent a start
+            markers.write(directory, VOLUME, path)
+    return False
 
 
 def is_private(config: Config) -> bool:

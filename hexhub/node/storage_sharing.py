@@ -14,6 +14,7 @@ import msgspec
 from cluster import Node
 from hexhub.clock import Clock
 from hexhub.config import Config
+from hexhub.derived.node_state import NodeState
 from hexhub.node import components, storage_ownership
 from hexhub.storage import Storage, s3_client
 from hexhub.storage.hybrid import HybridStorage
@@ -31,9 +32,10 @@ SECOND_CACHE = "migration-cache"
 
 @asynccontextmanager
 async def enforce(
-    config: Config, node: Node, storage: Storage, spool: Spool, clock: Clock
+    config: Config, state: NodeState, storage: Storage, spool: Spool, clock: Clock
 ) -> AsyncIterator[StorageMigration | None]:
     """Compare the storage with the other members' before first use. None without a cluster port."""
+    node = state.node
     primary = storage.bucket if isinstance(storage, HybridStorage) else storage
     if not (node.clustered and isinstance(primary, MemberBucket | MemberDisk)):
         yield None
@@ -47,7 +49,7 @@ async def enforce(
         else:
             second = await _open_second_disk(config, node, spool, clock)
             as_primary = replace(config, storage_type="local")
-        storage_ownership.enforce(as_primary, node, second, clock)
+        storage_ownership.enforce(as_primary, state, second, clock, is_primary=False)
         return second
 
     pair = StoragePair(primary, open_second, spool, _bucket_digest(config))

@@ -6,6 +6,7 @@ These markers are stored next to the objects or backups:
     writer-CLUSTER        one per cluster that stores objects here, written before its first object
     writer-CLUSTER-copy   a second history of the owner, such as a clone, uses the destination
     fence                 the owner's fencing token (see fence.py)
+    query-CLUSTER-NODE    a restored hub's query whether the owner runs (see owner_queries.py)
 
 A cluster deletes only while it is the owner and the only writer. Two clusters that claim at the same
 moment therefore block each other, and no conditional write is needed (not every S3 server has one).
@@ -26,8 +27,9 @@ import structlog
 
 from cluster import ClusterError, Node, markers
 from hexhub.clock import Clock
-from hexhub.errors import StateConflict
+from hexhub.errors import StateConflict, Unavailable
 from hexhub.schema import Release
+from hexhub.storage import owner_queries
 from hexhub.storage.fence import Destination, Fence, used_since
 from hexhub.storage.ledger import Kind
 from hexhub.storage.local import LocalStorage
@@ -48,6 +50,11 @@ TOKEN_PAUSE_S = 1.0
 RESTORE_ADVICE = (
     "If the original hub was lost, stop this node and run `hexhub backup restore`. "
     "Otherwise join its cluster, or configure another location"
+)
+DETACHED = "the storage holds neither this hub's releases nor its markers"
+DETACHED_ADVICE = (
+    "mount the volume or correct the storage settings, and restart the node. "
+    "If the objects are lost, restore a backup, or run `hexhub storage claim` to continue without them"
 )
 
 
@@ -73,6 +80,8 @@ class Status:
     other_writers: tuple[Marker, ...] = ()
     needs_restore: bool = False
     """Whether a hub without releases found the data of another hub."""
+    detached: bool = False
+    """Whether the storage is not the one that holds the hub's releases, as if it is unmounted."""
 
     @property
     def diverged(self) -> bool:
@@ -89,6 +98,8 @@ class Status:
     @property
     def problem(self) -> str | None:
         """Why this cluster must not delete objects, or None."""
+        if self.detached:
+            return DETACHED
         writers = ", ".join(map(str, self.other_writers))
         return {
             "shared": f"the storage has a second writer: {writers}"
@@ -111,6 +122,7 @@ class Rule:
         self.fence = Fence(node, kind, clock)
         self.cluster = self.fence.cluster
         self.copy_marker = WRITER + self.cluster + COPY
+        self._query = owner_queries.OwnerQuery(self.cluster, node.settings.name)
 
     def marker(self) -> Marker:
         """This cluster's marker."""
@@ -138,6 +150,7 @@ class Rule:
         self, destination: Destination, *, is_copy: bool, names: list[str] | None = None
     ) -> Status:
         """Determine this cluster's status. `is_copy`: the tables were restored or recovered."""
+        names = names or await list_claims(destination)
         status = await evaluate(destination, self.cluster, names)
         if status.state == "foreign" and await self._inherits(destination, status.owner):
             # The takeover ran on another member, which has a different directory.
@@ -152,10 +165,27 @@ class Rule:
                     status = await self._object(destination, status)
             except ClusterError:
                 return Status("unknown", status.owner, status.other_writers)
+            # One old voter that returns after a recovery is not a running original.
+            if status.state != "stale" and self.is_member() and self.node.status().quorum:
+                await owner_queries.respond(destination, names)
         if status.state in ("foreign", "unclaimed", "stale") and not is_copy:
             lost = not self.has_releases() and not await destination.is_empty()
             return replace(status, needs_restore=lost)
         return status
+
+    def is_owned_by_original(self, status: Status) -> bool:
+        """Whether the owner is a cluster from which this one was restored or recovered."""
+        return status.owner is not None and status.owner.cluster in self.node.ancestors
+
+    async def poll_original(self, destination: Destination) -> bool:
+        """Whether the original owns the destination, and has been active since an earlier call."""
+        ancestors = self.node.ancestors
+        return (
+            await read_owner(destination) in ancestors
+            and await self._query.poll(destination)
+            # A takeover, or a volume that was unmounted meanwhile, also removes the query.
+            and await read_owner(destination) in ancestors
+        )
 
     async def _inherits(self, destination: Destination, owner: Marker | None) -> bool:
         """Whether an earlier takeover, or a join, also covers this destination."""
@@ -245,6 +275,14 @@ class Tenant(Protocol):
         """A sample of the referenced objects; empty if the tables were copied from another cluster."""
         ...
 
+    def sole_objects(self) -> list[bytes]:
+        """A sample of the hosted objects, if no other member could supply them."""
+        ...
+
+    def is_read_only(self) -> bool:
+        """Whether the hub must not store objects in another cluster's storage."""
+        ...
+
     def predecessor(self) -> str | None:
         """The single-node cluster that this node dissolved by joining, until `set_predecessor(None)`."""
         ...
@@ -262,7 +300,7 @@ class Ownership:
 
     def __init__(self, backend: Backend, rule: Rule, tenant: Tenant, *, private: bool) -> None:
         self._backend = backend
-        self._rule = rule
+        self.rule = rule
         self._tenant = tenant
         self._private = private
         self._writer = WRITER + rule.cluster
@@ -273,13 +311,19 @@ class Ownership:
         """The result of the last check, for reporting. Deletion always checks again."""
 
     async def register_writer(self) -> None:
-        """Record this cluster as a writer before it stores an object."""
+        """Record this cluster as a writer before it stores an object. Raises Unavailable."""
         if self._private:
             return
+        if self._tenant.is_read_only() and (await self.refresh()).state == "foreign":
+            raise Unavailable(
+                "this hub is a read-only copy, and stores nothing beside its original: "
+                "see `hexhub cluster status`"
+            )
         # Never cached: a claim by another cluster deletes the marker at any time.
-        name = self._rule.copy_marker if self.status.state == "stale" else self._writer
-        if await self._backend.read_marker(name) is None:
-            await self.refresh(writing=True)
+        name = self.rule.copy_marker if self.status.state == "stale" else self._writer
+        is_registered = await self._backend.read_marker(name) is not None
+        if not is_registered and (await self.refresh(writing=True)).detached:
+            raise Unavailable(f"{DETACHED}: see `hexhub doctor`")
         self._is_writer = True
 
     async def require_exclusive(self) -> None:
@@ -287,11 +331,13 @@ class Ownership:
         self.require_member()
         status = await self.refresh()
         if status.owner is not None and not status.problem:
-            status = await self._rule.confirm(self._backend, self.refresh, force=False)
+            status = await self.rule.confirm(self._backend, self.refresh, force=False)
         if status.needs_restore:
             raise DeletionRefused(
                 f"objects cannot be deleted: {describe_empty_hub('the storage')}. {RESTORE_ADVICE}."
             )
+        if status.detached:
+            raise DeletionRefused(f"objects cannot be deleted: {DETACHED}; {DETACHED_ADVICE}.")
         if status.problem:
             raise DeletionRefused(
                 f"objects cannot be deleted: {status.problem}. If no other hub uses this storage, "
@@ -305,23 +351,34 @@ class Ownership:
             names = await list_claims(self._backend)
             if self._private and not names:
                 return self._update(Status("owned"))
+            if not names and await self._is_detached():
+                return self._update(Status("empty", detached=True))
             if self._writer in names:
                 self._is_writer = True
-            elif self._rule.is_member():
+            elif self.rule.is_member() and not (names and self._tenant.is_read_only()):
                 await self._register(names, writing=writing)
             is_copy = self._tenant.is_copy()
             listed = names if self._writer in names else None  # registering may have added some
-            status = await self._rule.check(self._backend, is_copy=is_copy, names=listed)
+            status = await self.rule.check(self._backend, is_copy=is_copy, names=listed)
             return self._update(status)
+
+    async def _is_detached(self) -> bool:
+        """Objects that were stored in an empty mount point would vanish when it is mounted."""
+        sample = self._tenant.sole_objects()
+        return bool(sample) and len(await self._backend.missing(sample)) == len(sample)
+
+    async def poll_original(self) -> bool:
+        """See `Rule.poll_original`."""
+        return await self.rule.poll_original(self._backend)
 
     def task(self) -> Task:
         """Return the task that checks the markers and advances the fencing token."""
 
         async def step() -> None:
             if (status := await self.refresh()).owner is not None:
-                await self._rule.renew(self._backend, status)
+                await self.rule.renew(self._backend, status)
 
-        return self._rule.fence.task("storage_ownership", step, TOKEN_PAUSE_S)
+        return self.rule.fence.task("storage_ownership", step, TOKEN_PAUSE_S)
 
     async def unregister_writer(self) -> None:
         """Stop blocking the garbage collection of the hub that superseded this one."""
@@ -335,17 +392,17 @@ class Ownership:
         It may still store objects until it closes, so its markers are replaced after the restart.
         """
         await asyncio.to_thread(self._tenant.set_predecessor, self.cluster)
-        if not self._rule.has_releases():  # its backups are worthless, so they may expire
-            directory = self._rule.node.settings.directory
+        if not self.rule.has_releases():  # its backups are worthless, so they may expire
+            directory = self.rule.node.settings.directory
             await asyncio.to_thread(markers.write, directory, EMPTY_PREDECESSOR, self.cluster)
 
     async def _succeed_predecessor(self) -> None:
         """Replace the markers of a dissolved cluster, which would block deletion indefinitely."""
         predecessor = self._tenant.predecessor()
-        if predecessor in (None, self.cluster) or not self._rule.is_member():
+        if predecessor in (None, self.cluster) or not self.rule.is_member():
             return
         if await read_owner(self._backend) == predecessor:
-            await write_claim(self._backend, self._rule.marker())
+            await write_claim(self._backend, self.rule.marker())
         await self._backend.delete_marker(f"{WRITER}{predecessor}")
         await asyncio.to_thread(self._tenant.set_predecessor, None)
 
@@ -376,16 +433,16 @@ class Ownership:
         require_claimable(before, "the storage", force=force)
         async with self._lock:
             if self._private and before == Status("owned"):  # other members may have markers
-                now = self._rule.now()
-                await self._rule.fence.record_takeover(self._backend, set(), now, supersede=False)
+                now = self.rule.now()
+                await self.rule.fence.record_takeover(self._backend, set(), now, supersede=False)
             else:
-                await self._rule.claim(self._backend, before, set())
+                await self.rule.claim(self._backend, before, set())
         structlog.get_logger().warning("storage claimed", cluster=self.cluster)
         return await self.refresh()
 
     def require_member(self) -> None:
         """Raise DeletionRefused if this node is no longer a cluster member."""
-        if not self._rule.is_member():
+        if not self.rule.is_member():
             raise DeletionRefused(
                 "this node is no longer a cluster member: run the command on a member"
             )
@@ -397,7 +454,7 @@ class Ownership:
         return status
 
     async def _write(self, name: str) -> None:
-        await self._backend.write_marker(name, msgspec.json.encode(self._rule.marker()))
+        await self._backend.write_marker(name, msgspec.json.encode(self.rule.marker()))
 
 
 async def _read(destination: Destination, name: str) -> Marker:
@@ -412,9 +469,9 @@ def _other_writers(cluster: str, names: list[str]) -> list[str]:
 
 
 async def list_claims(destination: Destination) -> list[str]:
-    """The names of the owner and writer markers."""
-    names = await destination.list_markers()
-    return [name for name in names if name == OWNER or name.startswith(WRITER)]
+    """The names of the owner and writer markers, and of the queries to the owner."""
+    names, prefixes = await destination.list_markers(), (WRITER, owner_queries.PREFIX)
+    return [name for name in names if name == OWNER or name.startswith(prefixes)]
 
 
 async def read_owner(destination: Destination) -> str:
@@ -429,7 +486,7 @@ async def evaluate(
 
     `names` are the markers if they were just listed, because S3 bills every listing.
     """
-    names = names or await list_claims(destination)
+    names = await list_claims(destination) if names is None else names
     others = tuple([await _read(destination, name) for name in _other_writers(cluster, names)])
     if OWNER not in names:
         empty = not others and await destination.is_empty()

@@ -92,6 +92,7 @@ class ProjectChecks:
             LOOK_EVERY_S,
             wake=self._wake,
             debounce_s=SETTLE_S,
+            on_copy=False,
             wait_until_ready=lambda: operations.wait_while_advancing(self._store, self._clock),
             resources=self._subscribed,
         )

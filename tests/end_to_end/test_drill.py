@@ -244,17 +244,13 @@ def restore_on_the_same_bucket(drill, folder):
             stack.callback(copy.stop)
             drill.nodes.append(copy)
             copy.command("storage", "verify")
-        with drill.step("publish to the restored copy", collects=False):
-            copy.must_publish(package("only_in_copy"), drill.key)
-            drill.protected.add(sha256(package("only_in_copy")))
+            until(lambda: copy.state()["state"] == "copy", "the copy finds its original")
+        with drill.step("publish to the restored copy"):
+            assert copy.publish(package("only_in_copy"), drill.key).status == 503
+            assert copy.request("GET", PRIVATE, key=drill.key).status == 200
             drill.use_mix()
-    (writer,) = leader.operator("GET", "/storage/status")["other_writers"]
-    assert writer["node"] == "copy"
+    assert leader.operator("GET", "/storage/status")["other_writers"] == []
     drill.nodes.remove(copy)
-    drill.protected.remove(sha256(package("only_in_copy")))
-    with drill.step("claim"):
-        leader.command("storage", "claim")
-        drill.use_mix()
 
 
 def test_no_object_is_lost_and_no_client_sees_a_false_404_or_401(drill, tmp_path):

@@ -96,7 +96,7 @@ async def remove_package(call: Call) -> StreamResponse:
         call.body.get("reason"),
         call.now,
     )
-    return json_response({"repository": repository, "name": name})
+    return json_response({"repository": repository, "name": name} | _erasure(call))
 
 
 @routes.post(f"{PACKAGE}/move", allow=WRITE)
@@ -129,7 +129,13 @@ async def remove_release(call: Call) -> StreamResponse:
         call.body.get("reason"),
         call.now,
     )
-    return json_response(dict(path))
+    return json_response(dict(path) | _erasure(call))
+
+
+def _erasure(call: Call) -> dict[str, str]:
+    """Report why the removed files remain in the storage, because they may hold a secret."""
+    problem = call.hub.files.collector.ownership.status.problem
+    return {"erasure_problem": problem} if problem else {}
 
 
 @routes.get("/orgs/{organization}/extent", allow=READ)

@@ -56,7 +56,7 @@ shared:
     retired_at: time|null}
   group: &group {group: str, right: str, organization: str|null, role: str, created_at: time}
   storage: &storage {cluster: str, ownership: str, owner: object|null, other_writers: [object],
-    problem: str|null, needs_restore: bool, diverged: bool,
+    problem: str|null, needs_restore: bool, diverged: bool, detached: bool,
     halted: str|null, damaged: int, missing: int}
 
 routes:
@@ -240,11 +240,12 @@ routes:
   GET /packages: [*package]
   GET /repos/{repository}/packages/{name}: *package
   GET /repos/{repository}/packages/{name}/versions: [str]
-  POST /repos/{repository}/packages/{name}/remove: {repository: str, name: str}
+  POST /repos/{repository}/packages/{name}/remove: {repository: str, name: str,
+    erasure_problem~: str}
   POST /repos/{repository}/packages/{name}/move: {repository: str, name: str, owners: [str],
     publishers: [str], dropped: [str]}
   POST /repos/{repository}/packages/{name}/releases/{version}/remove: {repository: str, name: str,
-    version: str}
+    erasure_problem~: str, version: str}
   GET /orgs/{organization}/extent: *extent
   POST /orgs/{organization}/remove: *extent
   GET /retention: {rules: [{<<: *retention, repository: str, package: str|null, ran_at: time|null}],

@@ -140,6 +140,7 @@ def _status(hub: Hub) -> dict[str, object]:
         "problem": ownership.status.problem,
         "needs_restore": ownership.status.needs_restore,
         "diverged": ownership.status.diverged,
+        "detached": ownership.status.detached,
         "halted": hub.files.collector.halted,
         "damaged": len(hub.storage.damage),
         "missing": hub.storage.damage.missing,
@@ -195,6 +196,8 @@ async def _end_migration(call: Call, *, cancel: bool) -> StreamResponse:
 def _migration(hub: Hub) -> StorageMigration:
     if hub.files.migration is None or hub.node.former_member:
         raise StateConflict("this node is not a cluster member: use `hexhub storage migrate`")
+    if not hub.state.is_active:
+        raise StateConflict(f"{hub.state.current.reason}: {hub.state.current.next_step}")
     return hub.files.migration
 
 

@@ -70,7 +70,7 @@ def state(
 
 def out_of_service(hub: Hub) -> str | None:
     """Why a load balancer must not use this node, whatever its health; None if it may."""
-    if not hub.state.is_active:
+    if not hub.state.serves_reads:
         return hub.state.current.summary
     if hub.node.rejoin_refusal:
         return "this replica cannot rejoin its cluster; see hexhub cluster status"

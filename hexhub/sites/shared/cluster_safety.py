@@ -39,6 +39,8 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
     node = hub.node
     if node.former_member or node.members()[0].role == "joining":
         raise Unavailable(f"{node.settings.name} is not a cluster member")
+    if not hub.state.serves_reads:
+        raise Unavailable(hub.state.current.reason)
     unverified = await storage_sharing.unverified_members(hub)
     if reason := storage_sharing.not_ready_reason(hub):
         raise Unavailable(f"{reason} on {node.settings.name}: run `hexhub doctor` there")

@@ -57,8 +57,12 @@ async def ready(call: Call) -> Result:
 
 async def _not_ready_reason(hub: Hub) -> str | None:
     """Return the reason why this node cannot accept writes, or None."""
+    if not hub.state.is_active:
+        return hub.state.current.summary
     if reason := cluster_members.out_of_service(hub) or _table_problem(hub):
         return reason
+    if hub.files.collector.ownership.status.detached:
+        return "storage detached"
     state = hub.node.status()
     if state.disk_read_only:
         return "disk read-only"

@@ -13,14 +13,22 @@ from hexhub.hub import Hub
 from hexhub.storage.ownership import Status
 
 SUCCESSOR_WAIT_S = 5.0
+STORAGE = "the storage"
 
 
 def locations(hub: Hub) -> dict[str, Status]:
     """Return the last ownership status of the storage and the backup destination, by description."""
-    found = {"the storage": hub.files.collector.ownership.status}
+    found = {STORAGE: hub.files.collector.ownership.status}
     if hub.backups is not None:
         found[DESTINATION] = hub.backups.ownership(hub.backup_source()).status
     return found
+
+
+async def poll_original(hub: Hub, location: str) -> bool:
+    """Whether this hub's original has been active in one of `locations` since an earlier call."""
+    if location == STORAGE or hub.backups is None:
+        return await hub.files.collector.ownership.poll_original()
+    return await hub.backups.poll_original(hub.backup_source())
 
 
 def location_to_restore(hub: Hub) -> str | None:
@@ -29,7 +37,7 @@ def location_to_restore(hub: Hub) -> str | None:
 
 
 async def record_claim(hub: Hub, origin: Origin, action: str, details: dict[str, str]) -> None:
-    """Audit a claim and date the takeover, which returns a superseded hub to service.
+    """Audit a claim and date the takeover, which makes a copy or a superseded hub active.
 
     Raises StateConflict while the successor runs, because both would then serve clients.
     """
@@ -48,5 +56,6 @@ async def record_claim(hub: Hub, origin: Origin, action: str, details: dict[str,
         copied_hubs.record_takeover(tx, hub.state.cluster, at)
 
     await hub.store.transact(record)
-    if hub.node.superseded:
+    hub.state.may_be_copy = False
+    if hub.node.superseded or hub.state.is_copy:
         hub.state.record(None)
