@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -88,11 +89,25 @@ def _line(change: dict[str, Any]) -> str:
         change = _with_rule_names(change)
     said = f"{change['sign']} {change['part']}"
     if change["sign"] == "~":
-        return f"{said}: {_value(change['before'])} -> {_value(change['after'])}"
+        before, after = change["before"], change["after"]
+        # Only its unchanged claims identify a publisher among those of its package.
+        if isinstance(after, dict) and before and not change["part"].startswith("publisher "):
+            return f"{said}: {', '.join(_changed_fields(before, after))}"
+        return f"{said}: {_value(before)} -> {_value(after)}"
     value = change["after"]
     if change["sign"] == "-" and change["part"].startswith("publisher "):
         value = change["before"]  # A package can have several publishers.
     return said if value is None else f"{said}: {_value(value)}"
+
+
+def _changed_fields(before: dict[str, Any], after: dict[str, Any]) -> Iterator[str]:
+    for field in before | after:
+        if field not in after:
+            yield f"{field} removed"
+        elif before.get(field) != after[field]:
+            old, new = _value(before.get(field, "(not set)")), _value(after[field])
+            # A PEM key is too long to compare by eye.
+            yield f"{field} changed" if "\n" in new else f"{field} {old} -> {new}"
 
 
 def _with_rule_names(change: dict[str, Any]) -> dict[str, Any]:
