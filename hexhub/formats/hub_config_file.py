@@ -40,6 +40,7 @@ HookFormat = Annotated[str, _one_of("json", "slack", "teams", "discord")]
 Releases = Annotated[str, _one_of("prerelease", "all", "none")]
 SecretScan = Annotated[str, _one_of("warn", "block", "off")]
 IssuerKind = Annotated[str, _one_of("github", "gitlab", "forgejo", "generic")]
+Winner = Annotated[str, _one_of("own", "upstream")]
 Level = Annotated[str, _one_of("warn", "fatal")]
 RuleCheck = Callable[[str], str | None]
 """Returns the validation error for a rule, or None."""
@@ -141,6 +142,7 @@ class Organization(Part, kw_only=True):
     publishing: Publishing | None = None
     retention: Retention | None = None
     packages: dict[str, Package] | None = None
+    allowed_names: dict[str, Winner] | None = None
     hooks: dict[str, Hook] | None = None
 
 
@@ -171,18 +173,20 @@ class Notice(Part, kw_only=True):
 class HubFile(Part, kw_only=True):
     """The hub configuration.
 
-    Top-level rules, quota, packages and publishers apply to the public repository. Top-level hooks
-    apply to the whole hub. `groups` maps SSO groups to roles, such as `acme:write`, or `admin` for
-    hub administrators.
+    Top-level rules, quota, packages, allowed names and publishers apply to the public repository.
+    Top-level hooks apply to the whole hub. `groups` maps SSO groups to roles, such as `acme:write`,
+    or `admin` for hub administrators. `removed_issuers: [github]` removes the built-in issuer.
     """
 
     organizations: dict[str, Organization | None] | None = None
     issuers: dict[str, Issuer] | None = None
+    removed_issuers: list[str] | None = None
     groups: dict[str, list[str]] | None = None
     publishers: dict[str, list[Publisher]] | None = None
     rules: list[str] | None = None
     quota: Quota | None = None
     packages: dict[str, Package] | None = None
+    allowed_names: dict[str, Winner] | None = None
     hooks: dict[str, Hook] | None = None
     upstreams: dict[str, Upstream] | None = None
     sources: list[str] | None = None

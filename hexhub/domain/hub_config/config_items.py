@@ -31,6 +31,7 @@ from hexhub.formats.spelling import one_of
 from hexhub.schema import (
     PUBLIC,
     AcceptedAdvisory as AcceptedRow,
+    AllowedName,
     AllowedSource,
     ExpectedMember,
     GroupMapping,
@@ -48,6 +49,8 @@ from hexhub.schema import (
 )
 
 ACCEPTED_ADVISORY = "accepted advisory"
+ALLOWED_NAME = "allowed name"
+REMOVED_ISSUER = "removed issuer"
 GROUP = "group"
 """A group mapping takes effect when each user's roles are next synchronized."""
 
@@ -81,12 +84,27 @@ def _put_issuer(tx: Transaction, origin: Origin, name: Name, value: Any, now: da
     issuers.add(tx, origin, name[0], value["url"], value["kind"], now)
 
 
-def _remove_issuer(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+def _removed_issuers(view: View) -> Iterator[tuple[Name, Any]]:
+    if all(row.name != issuers.GITHUB.name for row in issuers.list_all(view)):
+        yield (issuers.GITHUB.name,), None
+
+
+def _put_removed_issuer(
+    tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime
+) -> None:
+    if name[0] != issuers.GITHUB.name:
+        raise Invalid({"name": "is not a built-in issuer: use --prune or hexhub issuer remove"})
+    _remove_issuer(tx, origin, name, now, field="name")
+
+
+def _remove_issuer(
+    tx: Transaction, origin: Origin, name: Name, now: datetime, field: str = "prune"
+) -> None:
     """Refuse while the issuer has publishers, whose deletion the plan would not show."""
     for row in tx.scan(PublisherRow):
         if row.issuer == name[0]:
             where = f"{row.repository}/{row.package}"
-            raise Invalid({"prune": f"a publisher of {where} uses this issuer; remove it first"})
+            raise Invalid({field: f"a publisher of {where} uses this issuer; remove it first"})
     issuers.remove(tx, origin, name[0], now)
 
 
@@ -230,6 +248,17 @@ def _reserved(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
         yield (row.pattern,), None
 
 
+def _allowed_names(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(AllowedName, *prefix):
+        yield (row.repository, row.name), row.wins
+
+
+def _put_allowed_name(
+    tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime
+) -> None:
+    upstream_names.allow(tx, origin, name[0], name[1], value, now)
+
+
 def _policies(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
     for policy in view.scan(Policy, *prefix):
         yield (policy.organization, policy.name), policy_value(policies.serialize(policy))
@@ -305,11 +334,14 @@ def _named_publishers(view: View, name: Name) -> list[PublisherRow]:
 
 
 def _lost_access(view: View, name: Name) -> bool:
+    rows = _named_publishers(view, name)
+    return bool(rows) and all(lost_fetch_access(view, row) for row in rows)
+
+
+def lost_fetch_access(view: View, row: PublisherRow) -> bool:
     """Whether a publisher's access to a repository has ended with that of its creator."""
-    rows = [publishers.with_current_owner(view, row) for row in _named_publishers(view, name)]
-    return bool(rows) and all(
-        any(job_keys.fetch_problem(view, row, each) for each in row.fetches) for row in rows
-    )
+    row = publishers.with_current_owner(view, row)
+    return any(job_keys.fetch_problem(view, row, each) for each in row.fetches)
 
 
 def _put_publisher(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
@@ -485,6 +517,8 @@ def to_hub_file(value: object) -> HubFile:
 
 
 KINDS = (
+    # Never pruned: deleting a line must not make the hub trust github.com again.
+    Kind(REMOVED_ISSUER, _removed_issuers, _put_removed_issuer, None),
     Kind(
         "issuer",
         _issuers,
@@ -526,6 +560,13 @@ KINDS = (
         lambda tx, origin, name, value, now: upstream_names.reserve(tx, origin, name[0], now),
         lambda tx, origin, name, now: upstream_names.release(tx, origin, name[0], now),
         near=lambda view, name: _reserved(view, *name),
+    ),
+    Kind(
+        ALLOWED_NAME,
+        _allowed_names,
+        _put_allowed_name,
+        lambda tx, origin, name, now: upstream_names.disallow(tx, origin, name[0], name[1], now),
+        near=lambda view, name: _allowed_names(view, name[1]),
     ),
     Kind("rule", _rules, _put_rule, _remove_rule, near=lambda view, name: _rules(view, *name)),
     Kind(

@@ -20,13 +20,13 @@ from hexhub.domain.accounts import memberships
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import config_items, steps, upstream_items, webhooks_items
-from hexhub.domain.hub_config.config_items import KINDS, Name, Parts
+from hexhub.domain.hub_config.config_items import ALLOWED_NAME, KINDS, REMOVED_ISSUER, Name, Parts
 from hexhub.domain.hub_config.steps import Change, CurrentItems, Prune, Put, Step
 from hexhub.domain.hub_config.upstream_items import UPSTREAM
 from hexhub.domain.hub_config.webhooks_items import HOOK, Box
 from hexhub.domain.operations import sources
 from hexhub.domain.rules import release_rules
-from hexhub.domain.trusted_publishing.ci_claims import GITHUB
+from hexhub.domain.trusted_publishing.issuers import GITHUB
 from hexhub.errors import Invalid
 from hexhub.formats.hub_config_file import HubFile, Organization, Package, Publishing
 from hexhub.schema import PUBLIC, AppliedPart, Hook, NamedUpstream
@@ -76,6 +76,8 @@ def export_config(view: View) -> HubFile:
         of[name].setdefault("policies", {})[policy] = value
     for (name, package, _), value in existing["publisher"]:
         of[name].setdefault("publishers", {}).setdefault(package, []).append(value)
+    for (name, package), wins in existing[ALLOWED_NAME]:
+        of[name].setdefault("allowed_names", {})[package] = wins
     _export_protections(existing, of)
     for (name, hook), value in existing[HOOK]:
         of[name or PUBLIC].setdefault("hooks", {})[hook] = value
@@ -86,7 +88,8 @@ def export_config(view: View) -> HubFile:
     found: dict[str, Any] = {
         "organizations": {name: of[name] for name in names},
         "groups": groups,
-        "issuers": {name: value for (name,), value in existing["issuer"] if name != GITHUB},
+        "issuers": _export_issuers(view, existing["issuer"]),
+        "removed_issuers": [name for (name,), _ in existing[REMOVED_ISSUER]],
         **of[PUBLIC],
         "upstreams": {name: value for (name,), value in existing[UPSTREAM]},
         "sources": [url for _, url in existing["source"]],
@@ -94,6 +97,16 @@ def export_config(view: View) -> HubFile:
         "notice": next((value for _, value in existing["notice"]), None),
     }
     return config_items.to_hub_file({name: part for name, part in found.items() if part})
+
+
+def _export_issuers(view: View, existing: list[tuple[Name, Any]]) -> dict[str, Any]:
+    """Omit the unchanged built-in issuer, unless it is managed: a prune would then remove it."""
+    default = (GITHUB.name,), {"url": GITHUB.url, "kind": GITHUB.kind}
+    return {
+        name[0]: value
+        for name, value in existing
+        if (name, value) != default or steps.is_managed(view, "issuer", name)
+    }
 
 
 def _export_protections(
@@ -127,6 +140,10 @@ def collect_items(
         for kind, name, value in _parts(file, now):
             if found[kind].setdefault(name, value) != value:
                 raise Invalid({" ".join((kind, *name)): "is in two files, with different values"})
+    for name in found[REMOVED_ISSUER].keys() & found["issuer"].keys():
+        raise Invalid(
+            {f"issuer {name[0]}": "is also in removed_issuers: delete one of the entries"}
+        )
     if prune and (has_blank_file or not any(found.values())):
         raise Invalid({"prune": "a file is empty, so nothing was applied. Restore or delete it"})
     return found
@@ -135,6 +152,8 @@ def collect_items(
 def _parts(file: HubFile, now: datetime) -> Iterator[tuple[str, Name, Any]]:
     for name, issuer in (file.issuers or {}).items():
         yield "issuer", (name,), config_items.to_builtins(issuer)
+    for name in file.removed_issuers or ():
+        yield REMOVED_ISSUER, (name,), None
     for group, rights in (file.groups or {}).items():
         for right in rights:
             where, _, role = right.rpartition(":")
@@ -154,6 +173,7 @@ def _parts(file: HubFile, now: datetime) -> Iterator[tuple[str, Name, Any]]:
         quota=file.quota,
         publishers=file.publishers,
         packages=file.packages,
+        allowed_names=file.allowed_names,
         hooks=file.hooks,
     )
     yield from _of_repository(PUBLIC, public, now)
@@ -178,6 +198,8 @@ def _of_repository(name: str, of: Organization, now: datetime) -> Iterator[tuple
         for job in jobs:
             value = config_items.publisher_value(job, name)
             yield "publisher", (name, package, config_items.identity(value)), value
+    for package, wins in (of.allowed_names or {}).items():
+        yield ALLOWED_NAME, (name, package), wins
     yield from _protections(name, of, now)
     for hook, given in (of.hooks or {}).items():
         yield HOOK, ("" if name == PUBLIC else name, hook), config_items.to_builtins(given)
@@ -267,7 +289,7 @@ def _run(
         wanted[kind] = {name: value for name, (value, _) in items.items()}
         rows |= {(kind, name): row for name, (_, row) in items.items()}
     current = CurrentItems(tx, whole=True)
-    for put in _puts(tx, wanted, rows, current, now):
+    for put in _puts(tx, wanted, rows, current):
         change = put.run(tx, origin, current, now)
         yield put, change
         if change is not None:
@@ -283,7 +305,6 @@ def _puts(
     wanted: dict[str, Parts],
     rows: Mapping[tuple[str, Name], Record],
     current: CurrentItems,
-    now: datetime,
 ) -> Iterator[Put]:
     """Yield a step for each wanted item that differs or is not managed yet.
 
@@ -293,7 +314,8 @@ def _puts(
     managed = {(row.kind, row.name) for row in view.scan(AppliedPart)}
     for kind in KINDS:
         items = wanted[kind.word]
-        for name, value in sorted(items.items(), key=_administrators_first):
+        order = _built_in_first if kind.word == "issuer" else _administrators_first
+        for name, value in sorted(items.items(), key=order):
             same = steps.has_value(view, kind, current.including(kind, name), name, value)
             if same and (kind.word, name) in managed:
                 continue
@@ -304,16 +326,16 @@ def _puts(
                 name=name,
                 value=value,
                 has_admin=kind.word == "organization" and name[0] in with_admin,
-                replaces=_edited_publisher(view, name, items, now) if is_edit else None,
+                replaces=_edited_publisher(view, name, items) if is_edit else None,
                 hook=row if isinstance(row, Hook) else None,
                 upstream=row if isinstance(row, NamedUpstream) else None,
             )
 
 
-def _edited_publisher(view: View, name: Name, wanted: Parts, now: datetime) -> Name | None:
+def _edited_publisher(view: View, name: Name, wanted: Parts) -> Name | None:
     """Return the managed publisher that `name` is an edit of, if any."""
     for old in config_items.edited_publishers(view, name, wanted[name]):
-        if old not in wanted and view.get(AppliedPart, steps.managed_row("publisher", old, now).id):
+        if old not in wanted and steps.is_managed(view, "publisher", old):
             return old
     return None
 
@@ -321,6 +343,11 @@ def _edited_publisher(view: View, name: Name, wanted: Parts, now: datetime) -> N
 def _administrators_first(part: tuple[Name, Any]) -> tuple[bool, Name]:
     """Sort administrators first, so that an organization has one at every step."""
     return part[1] != "admin", part[0]
+
+
+def _built_in_first(part: tuple[Name, Any]) -> tuple[bool, Name]:
+    """Sort the built-in issuer first, because another issuer may take over its default URL."""
+    return part[0] != (GITHUB.name,), part[0]
 
 
 def serialize_change(change: Change) -> dict[str, Any]:

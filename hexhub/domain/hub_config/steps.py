@@ -35,7 +35,7 @@ class Change:
     before: Any = None
     after: Any = None
     withholds: tuple[str, ...] = ()
-    """For a reserved name: the cached upstream packages that are no longer served."""
+    """For a reserved or allowed name: the cached upstream packages that are no longer served."""
 
 
 class CurrentItems:
@@ -149,8 +149,16 @@ def has_value(view: View, kind: Kind, existing: Parts, name: Name, value: Any) -
 
 def managed_row(kind: str, name: Name, now: datetime) -> AppliedPart:
     """Build the row that marks an item as managed."""
-    digest = hashlib.sha256("\0".join((kind, *name)).encode()).hexdigest()
-    return AppliedPart(id=digest, kind=kind, name=name, applied_at=now)
+    return AppliedPart(id=_managed_id(kind, name), kind=kind, name=name, applied_at=now)
+
+
+def is_managed(view: View, kind: str, name: Name) -> bool:
+    """Whether an applied file has named the item."""
+    return view.get(AppliedPart, _managed_id(kind, name)) is not None
+
+
+def _managed_id(kind: str, name: Name) -> str:
+    return hashlib.sha256("\0".join((kind, *name)).encode()).hexdigest()
 
 
 @contextmanager

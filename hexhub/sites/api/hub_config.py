@@ -22,7 +22,7 @@ from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api
 from hexhub.sites.shared import admin_networks
-from hexhub.sites.shared.hub_config import apply, export_config
+from hexhub.sites.shared.hub_config import apply, export_config, warn_of_exclusions
 
 routes = Routes(api)
 SIZE_MAX = 2_000_000
@@ -33,6 +33,7 @@ async def show(call: Call) -> StreamResponse:
     """Export the configuration. The ETag does not depend on the response format."""
     admin_networks.require_allowed(call)
     permissions.require_hub_config(call.actor)
+    await warn_of_exclusions(call)
     file = await export_config(call.hub)
     response = await asyncio.to_thread(
         lambda: responses.plain(call, config_items.to_builtins(file))

@@ -17,7 +17,7 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared.hub_config import apply as apply_files, export_config
+from hexhub.sites.shared.hub_config import apply as apply_files, export_config, warn_of_exclusions
 
 routes = Routes(operator_pipeline)
 
@@ -25,6 +25,7 @@ routes = Routes(operator_pipeline)
 @routes.get("/setup", allow=WRITE)
 async def export(call: Call) -> StreamResponse:
     """Export the hub's configuration, which can contain full webhook URLs."""
+    await warn_of_exclusions(call)
     return json_response(await export_config(call.hub))
 
 

@@ -13,18 +13,26 @@ import structlog
 
 from cluster import ClusterError, TooLarge, Transaction
 from hexhub.derived import table_scans
-from hexhub.domain.core import encryption
+from hexhub.domain.core import encryption, validation
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import batches, config_items, earlier_applies, hub_config
-from hexhub.domain.hub_config.config_items import Parts
+from hexhub.domain.hub_config import (
+    batches,
+    config_items,
+    earlier_applies,
+    hub_config,
+    table_exports,
+)
+from hexhub.domain.hub_config.config_items import ALLOWED_NAME, Name, Parts
 from hexhub.domain.hub_config.hub_config import PlanRollback, TooManyChanges
 from hexhub.domain.hub_config.steps import Change, Step
 from hexhub.domain.operations.batches import Started
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError, Invalid, Malformed, StateConflict
 from hexhub.formats.hub_config_file import HubFile
+from hexhub.http import responses
+from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.schema import ApplyStep, ReservedName, SetUpPart
+from hexhub.schema import AllowedName, ApplyStep, ReservedName, SetUpPart
 from hexhub.sites.shared import name_changes
 from hexhub.sites.shared.webhooks import WebhookCipher
 from hexhub.task_runner import Task
@@ -54,14 +62,34 @@ async def apply(
     """
     wanted = await asyncio.to_thread(hub_config.collect_items, files, now, prune=prune)
     request = _Request(hub, origin, wanted, now, prune, first, digest)
-    withheld = await name_changes.withheld_by_reservations(hub, _new_patterns(hub, wanted))
+    withheld = await _withheld(hub, wanted, prune)
     changes = [
-        replace(each, withholds=tuple(withheld.get(each.name[0], ())))
-        if each.kind == RESERVED_NAME
-        else each
+        replace(each, withholds=tuple(withheld.get((each.kind, each.name), ())))
         for each in ((await request.dry_run()).changes if plan else await request.apply())
     ]
     return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))
+
+
+async def _withheld(
+    hub: Hub, wanted: dict[str, Parts], prune: bool
+) -> dict[tuple[str, Name], list[str]]:
+    """Return the cached upstream packages that each item withholds if it is applied or pruned."""
+    reserved = await name_changes.withheld_by_reservations(hub, _new_patterns(hub, wanted))
+    found: dict[tuple[str, Name], list[str]] = {
+        (RESERVED_NAME, (pattern,)): names for pattern, names in reserved.items()
+    }
+    with hub.store.view() as view:
+        stored: Parts = {(row.repository, row.name): row.wins for row in view.scan(AllowedName)}
+    for name in stored.keys() - wanted[ALLOWED_NAME].keys() if prune else ():
+        found[ALLOWED_NAME, name] = name_changes.withheld_by_removal(hub, name[0], name[1])
+        await asyncio.sleep(0)
+    for name, wins in wanted[ALLOWED_NAME].items() - stored.items():
+        if validation.package_name(name[1]) is None:  # The apply reports an invalid name.
+            found[ALLOWED_NAME, name] = name_changes.withheld_by_exception(
+                hub, name[0], name[1], wins
+            )
+            await asyncio.sleep(0)
+    return found
 
 
 def _new_patterns(hub: Hub, wanted: dict[str, Parts]) -> list[str]:
@@ -75,6 +103,16 @@ def _new_patterns(hub: Hub, wanted: dict[str, Parts]) -> list[str]:
 async def export_config(hub: Hub) -> HubFile:
     """Export the current configuration, off the event loop because it can be large."""
     return await table_scans.read_in_thread(hub.store, hub_config.export_config)
+
+
+async def warn_of_exclusions(call: Call) -> None:
+    """Name the security-relevant data that an export omits. In a header, so the body is a file."""
+    labels = await table_scans.read_in_thread(call.hub.store, table_exports.list_used_exclusions)
+    responses.prepend_message(
+        call,
+        f"warning: the export omits this hub's {', '.join(labels)}. "
+        "To copy them to another hub, restore a backup",
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -117,6 +117,18 @@ async def test_apply_and_its_plan_name_a_withheld_package(node, tmp_path):
     assert "warning" not in await run(node, apply)
 
 
+@pytest.mark.parametrize("after", ["allowed_names: {pine: own}", ""])
+async def test_apply_names_a_package_that_an_allowed_name_withholds(node, tmp_path, after):
+    file = tmp_path / "hub.yaml"
+    apply = f"apply --prune -f {file}"
+    file.write_text("reserved_names: [pi*]\nallowed_names: {pine: upstream}")
+    await run(node, apply)
+    assert await is_served(node)
+    file.write_text(f"reserved_names: [pi*]\n{after}")
+    assert "builds that use them fail: pine\n" in await run(node, apply)
+    assert not await is_served(node)
+
+
 @pytest.mark.parametrize("change", CHANGES)
 async def test_forms_ask_before_they_withhold_a_package(node, change):
     before, _, fields = CHANGES[change]

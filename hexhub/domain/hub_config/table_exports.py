@@ -1,0 +1,183 @@
+"""Declares every table, and every key of the settings table, as exported or excluded.
+
+Tests reject an undeclared table or key, and compare the exported rows after a round trip.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import TypeAlias
+
+from cluster import Record, View
+from hexhub import schema as s
+from hexhub.domain.hub_config import config_items
+from hexhub.domain.operations import mirror_settings
+
+Stored: TypeAlias = type[Record] | str
+"""A table, or a key of the settings table."""
+
+EXPORTED: Mapping[Stored, tuple[str, ...]] = {
+    s.AcceptedAdvisory: ("accepted_by", "accepted_at"),
+    s.AllowedName: (),
+    s.AllowedSource: (),
+    s.ExpectedMember: (),
+    s.GroupMapping: (),
+    s.Hook: ("id", "name", "url_from", "secrets", "old_until", "made_by"),
+    s.Issuer: (),
+    s.Membership: (),
+    s.NamedUpstream: ("key_from",),
+    s.Organization: (),
+    s.Policy: (),
+    s.Publisher: ("id", "pinned", "acts_for", "created_by", "privileged"),
+    s.PublishingRules: ("lower_to", "agreed", "preconfigured"),
+    s.Quota: ("used_bytes", "used_packages"),
+    s.ReservedName: (),
+    s.Retention: ("ran_at", "preconfigured"),
+    s.Rule: (),
+    "notice": (),
+}
+"""With the fields that a round trip does not preserve, besides `created_at` and `updated_at`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Exclusion:
+    """Data that an export omits. `label` names it in the warning and in the manual.
+
+    An export warns about it if `is_used` is true or, by default, if any of `stored` has a row.
+    """
+
+    label: str
+    stored: tuple[Stored, ...] = ()
+    is_used: Callable[[View], bool] | None = None
+
+
+def _has_restricted_publisher(view: View) -> bool:
+    """Whether an apply would grant a publisher fetch access that it does not have here."""
+    return any(
+        config_items.lost_fetch_access(view, row)
+        or (row.repository != s.PUBLIC and not row.fetches)
+        for row in view.scan(s.Publisher)
+    )
+
+
+REPORTED = (
+    Exclusion("signing key", ("signing_key", "signing_key_history")),
+    Exclusion("accounts", (s.User, s.TwoFactor, s.FormerUser)),
+    Exclusion("API keys", (s.Key,)),
+    Exclusion("invitations", (s.Invitation,)),
+    Exclusion("OAuth clients", (s.OauthClient,)),
+    Exclusion(
+        "SSO and SCIM users and groups",
+        (
+            s.Identity,
+            s.UserGroups,
+            s.GroupRole,
+            s.ScimUser,
+            s.ScimGroup,
+            s.ScimMember,
+            s.ScimAccount,
+        ),
+    ),
+    Exclusion("SCIM token", ("scim_token", "scim_token_creator")),
+    Exclusion("CI login mappings", (s.CiLogin,)),
+    Exclusion(
+        "pinned repository IDs",
+        is_used=lambda view: any(row.pinned for row in view.scan(s.Publisher)),
+    ),
+    Exclusion("fetch restrictions of publishers", is_used=_has_restricted_publisher),
+    Exclusion(
+        "generated webhook secrets",
+        is_used=lambda view: any(not row.secret_from for row in view.scan(s.Hook)),
+    ),
+    Exclusion("network rules", (s.KnownNetwork,)),
+    Exclusion(
+        "mirror settings",
+        (mirror_settings.MIRROR,),
+        is_used=lambda view: mirror_settings.current(view) != mirror_settings.NO_OVERRIDES,
+    ),
+    Exclusion("packages and owners", (s.Package, s.Release, s.Owner, s.StagedRelease)),
+    Exclusion("removed releases and names", (s.Removed, s.ExpiredRelease, s.FormerName)),
+    Exclusion("imported advisories", (s.Advisory,)),
+    Exclusion("pinned source checksums", (s.SourceFile,)),
+)
+"""The exclusions that affect security. A new hub behaves differently without them."""
+
+UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
+    "sessions and tokens": (
+        s.AuthorizationCode,
+        s.DeviceCode,
+        s.FormerMember,
+        s.KeyUse,
+        s.Link,
+        s.PendingSignUp,
+        s.Revocations,
+        s.Session,
+        s.SessionUse,
+        s.SpentToken,
+        s.Token,
+        "hashing_key",
+    ),
+    "the mirror's cache": (
+        s.CachedFile,
+        s.CachedFileUse,
+        s.ReleaseFacts,
+        s.SourceRepository,
+        s.UpstreamRemoval,
+    ),
+    "uploaded lock files": (
+        s.ProjectDigest,
+        s.ProjectFile,
+        s.ProjectFindings,
+        s.ProjectLeftover,
+        s.ProjectLock,
+        s.ProjectRelease,
+    ),
+    "short URLs": (s.ShortUrl,),
+    "logs and statistics": (
+        s.AuditRecord,
+        s.Delivery,
+        s.DownloadTotal,
+        s.Downloads,
+        s.Mail,
+        s.SecretScan,
+        s.SignInFailures,
+        "keys_told_until",
+        "unattended",
+    ),
+    "the state of jobs, applies, storage and backups": (
+        s.AppliedFile,
+        s.AppliedPart,
+        s.ApplyStep,
+        s.Job,
+        s.OperationLock,
+        s.PendingOperation,
+        s.SetUpChange,
+        s.SetUpPart,
+        "backup_lease",
+        "backup_voters",
+        "backups",
+        "copied_at",
+        "copied_tables",
+        "ownership_backups",
+        "ownership_storage",
+        "storage_locations",
+        "storage_migration",
+        "takeover",
+    ),
+}
+"""The other exclusions, by their label in the manual."""
+
+
+def list_used_exclusions(view: View) -> list[str]:
+    """Return the labels of the security-relevant exclusions that this hub uses."""
+    return [
+        each.label
+        for each in REPORTED
+        if (each.is_used(view) if each.is_used else any(_has_row(view, of) for of in each.stored))
+    ]
+
+
+def _has_row(view: View, stored: Stored) -> bool:
+    row = view.get(s.Setting, stored) if isinstance(stored, str) else next(view.scan(stored), None)
+    return row is not None
