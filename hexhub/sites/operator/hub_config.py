@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import re
+
 from aiohttp.web import StreamResponse
+from msgspec.structs import replace
 
 from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.errors import Invalid
-from hexhub.http import parameters
+from hexhub.formats.hub_config_file import HubFile
+from hexhub.http import parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import (
@@ -21,12 +25,28 @@ from hexhub.sites.shared.hub_config import apply as apply_files, export_config, 
 
 routes = Routes(operator_pipeline)
 
+EARLIER_CLI = re.compile(r"HexHub/0\.[0-4]\.\S* \(cli\)")
+
 
 @routes.get("/setup", allow=WRITE)
 async def export(call: Call) -> StreamResponse:
     """Export the hub's configuration, which can contain full webhook URLs."""
     await warn_of_exclusions(call)
-    return json_response(await export_config(call.hub))
+    file = await export_config(call.hub)
+    if EARLIER_CLI.match(call.user_agent) and (reduced := _for_earlier_cli(file)) != file:
+        omitted = "warning: this export omits allowed names or a removed issuer: upgrade the CLI"
+        responses.prepend_message(call, omitted)
+        file = reduced
+    return json_response(file)
+
+
+def _for_earlier_cli(file: HubFile) -> HubFile:
+    """A CLI before 0.5.0 fails on the keys that it does not know."""
+    organizations = file.organizations and {
+        name: each and replace(each, allowed_names=None)
+        for name, each in file.organizations.items()
+    }
+    return replace(file, organizations=organizations, allowed_names=None, removed_issuers=None)
 
 
 @routes.put("/setup", allow=WRITE)
