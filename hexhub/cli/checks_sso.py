@@ -16,9 +16,18 @@ GAPS = {
     ),
     "unmatched_scim_users": (
         "SCIM users without a matching account",
-        "check that HEXHUB_OIDC_SCIM_CLAIM names the claim that equals their externalId",
+        "ask them to sign in with SSO; if they have, check that HEXHUB_OIDC_SCIM_CLAIM names the "
+        "claim that equals their externalId",
     ),
     "detached_accounts": ("Accounts detached from SCIM", "ask them to link SSO, or suspend them"),
+    "restricted_accounts": (
+        "Accounts that differ from the directory",
+        "suspend those who are not entitled to access, and ask the others to sign in with SSO",
+    ),
+    "earlier_issuers": (
+        "Earlier issuer URLs",
+        "run `hexhub sso move` if the provider only moved, or `hexhub sso move --new-provider`",
+    ),
 }
 
 
@@ -31,9 +40,10 @@ def check_deprovisioning(options: Options) -> Iterator[Finding]:
     """Report users who would retain access after leaving."""
     status = options.request("GET", "/sso/status")
     for key, (title, advice) in GAPS.items():
-        if status[key]:
+        if status.get(key):  # a node before 0.5.0 reports fewer
             fix = f"{advice}; for details run `hexhub sso status`"
-            yield Finding("sso", "note", f"{title}: {_names(status[key])}", fix)
+            level = "bad" if key == "earlier_issuers" else "note"
+            yield Finding("sso", level, f"{title}: {_names(status[key])}", fix)
 
 
 def check_encrypted_values(options: Options) -> Iterator[Finding]:

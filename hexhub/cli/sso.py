@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from hexhub.cli.checks_sso import GAPS
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, format_table, show
 from hexhub.formats.control_characters import for_terminal
@@ -75,6 +76,26 @@ def remove_group(
     show(value, as_json, f"{for_terminal(group)} no longer grants {rights}{_people(value)}")
 
 
+@sso.command("move")
+@click.option("--from", "earlier", metavar="URL", help="The earlier issuer, if there are several.")
+@click.option("--new-provider", is_flag=True, help="The issuer is a different provider.")
+@as_json
+@click.pass_obj
+def move(options: Options, earlier: str | None, new_provider: bool, as_json: bool) -> None:
+    """Confirm a change of HEXHUB_OIDC_ISSUER.
+
+    Users retain their accounts, so their subjects must be unchanged. With --new-provider, they link
+    their accounts again.
+    """
+    body = {"from": earlier, "new_provider": new_provider}
+    value = options.request("POST", "/sso/move", body=body)
+    text = "No earlier issuer needs confirmation."
+    if urls := for_terminal(", ".join(value["from"])):
+        result = "must link their accounts to" if new_provider else "now sign in at"
+        text = f"The users of {urls} {result} {for_terminal(value['issuer'])}"
+    show(value, as_json, text)
+
+
 @sso.command("status")
 @as_json
 @click.pass_obj
@@ -84,9 +105,9 @@ def status(options: Options, as_json: bool) -> None:
     sections = [
         f"{title}:\n"
         + format_table([(row["name"], row["reason"]) for row in value[key]], ("USER", "REASON"))
-        + f"\nNext step: {advice}."
+        + f"\nNext step: {with_hub(advice)}."
         for key, (title, advice) in GAPS.items()
-        if value[key]
+        if value.get(key)
     ]
     show(value, as_json, "\n\n".join(sections) or "No users need attention.")
 

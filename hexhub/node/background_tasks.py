@@ -67,7 +67,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub.sender.task()
     yield hub.sender.cleanup_task()
     yield sso_rechecks.task(store, hub.auth.sso, hub.keys.root, now)
-    yield sso_group_roles.task(store, now)
+    yield sso_group_roles.task(store, hub.auth.sso, now)
     yield hub.auth.sso.failures.task(hub.node)
     yield from ProjectChecks(hub.node, lambda: hub.lock_check, hub.clock).tasks()
     yield missing_administrators.task(store, config.admin_email, now)

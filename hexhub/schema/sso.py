@@ -71,17 +71,29 @@ class GroupMapping(Record, kw_only=True):
     created_at: datetime
 
 
+class ReportedAddresses(Value, kw_only=True):
+    """The email addresses that SCIM and SSO last reported for a user."""
+
+    scim: str | None = None
+    sso: str | None = None
+    sso_verified: bool = False
+    applied: str | None = None
+    """The address that was last assigned to the account, and that the next one replaces."""
+
+
 @schema.table("user_groups", key=("username", "source"))
 class UserGroups(Record, kw_only=True):
     """A user's groups according to one source: `oidc` or `scim`.
 
-    The source `scim_removed` has only `removed` (domain/sso/removed_groups.py).
+    The source `scim_removed` has only `removed` (domain/sso/removed_groups.py), and the source
+    `addresses` only `addresses` (domain/sso/managed_accounts.py).
     """
 
     username: str
     source: str
     groups: tuple[str, ...] = ()
     removed: dict[str, datetime] = msgspec.field(default_factory=dict)
+    addresses: ReportedAddresses | None = None
     changed_at: datetime
 
 

@@ -1,4 +1,4 @@
-"""Synchronizes roles with SSO and SCIM groups after a user's groups or a mapping change."""
+"""Synchronizes accounts with SSO and SCIM after a user's groups or a mapping change."""
 
 from __future__ import annotations
 
@@ -8,17 +8,19 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from hexhub.derived import table_scans
-from hexhub.domain.sso import group_roles
+from hexhub.domain.sso import group_roles, providers, scim
 from hexhub.domain.sso.group_roles import OIDC
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.limits.sso_failures import Failures
-from hexhub.schema import GroupMapping, Organization, UserGroups
+from hexhub.schema import GroupMapping, Identity, Organization, ScimUser, UserGroups
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store
+    from hexhub.oidc.sso import Provider
 
 EVERY_S = 600.0
+FIRST_RUN_S = 10.0
 BATCH_SIZE = 50
 """Users per transaction and per view."""
 NEXT = timedelta(microseconds=1)
@@ -124,12 +126,42 @@ def _batches(names: Iterable[str], length: Callable[[str], int] = len) -> Iterat
         yield some
 
 
-def task(store: Store, now: Callable[[], datetime]) -> Task:
-    """Return the task that reconciles roles, in case an update was interrupted or a seat freed."""
+async def register_issuers(store: Store, issuer: str) -> None:
+    """Record the issuer URLs of the accounts that a release before 0.5.0 has matched."""
+    used: set[str] = set()
+    async for identities in table_scans.rows(store, Identity, pause_s=0):
+        used.update(row.issuer for row in identities)
+    async for users in table_scans.rows(store, ScimUser, pause_s=0):
+        with store.view() as view:
+            if issuer in used or any(scim.account_of(view, issuer, row) for row in users):
+                used.add(issuer)
+                break
+    with store.view() as view:
+        new = providers.unknown(view, used)
+    if new:
+        await store.transact(providers.register, *new)
+
+
+async def _sync_addresses(store: Store, issuer: str, now: datetime) -> None:
+    """Apply addresses that another account held, or that a release before 0.5.0 ignored."""
+    async for rows in table_scans.rows(store, ScimUser, pause_s=0):
+        with store.view() as view:
+            late = [row.id for row in rows if scim.has_outdated_address(view, issuer, row)]
+        while late:
+            done = await store.transact_in_thread(scim.sync_addresses, issuer, late, now)
+            late, now = late[done:], now + NEXT
+
+
+def task(store: Store, provider: Provider, now: Callable[[], datetime]) -> Task:
+    """Return the task that reconciles accounts, in case an update was interrupted or blocked."""
 
     async def step() -> None:
+        if provider.settings is not None:
+            issuer = provider.settings.issuer
+            await register_issuers(store, issuer)
+            await _sync_addresses(store, issuer, now())
         await apply_to_all(store, now())
         while await store.transact_in_thread(group_roles.purge_former_members, now()):
             pass
 
-    return Task("group_roles", step, EVERY_S, leader_only=True)
+    return Task("group_roles", step, EVERY_S, initial_delay_s=FIRST_RUN_S, leader_only=True)

@@ -16,7 +16,15 @@ from hexhub.domain.core import encryption
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.suspension_state import PROVIDER
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
-from hexhub.domain.sso import group_roles, identities, rechecks, removed_groups, scim
+from hexhub.domain.sso import (
+    group_roles,
+    identities,
+    managed_accounts,
+    providers,
+    rechecks,
+    removed_groups,
+    scim,
+)
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.formats import sealed
 from hexhub.oidc.openid import BadToken, IssuerUnavailable
@@ -42,9 +50,11 @@ def encrypt_token(store: Store, root: bytes, token: str) -> bytes:
 
 
 async def _identities(store: Store, issuer: str) -> AsyncIterator[Identity]:
+    with store.view() as view:
+        urls = providers.urls(view, issuer)
     async for rows in table_scans.rows(store, Identity, pause_s=0):
         for row in rows:
-            if row.issuer == issuer:
+            if row.issuer in urls:
                 yield row
 
 
@@ -118,7 +128,10 @@ async def _check_user(
     def confirm(tx: Transaction) -> bool:
         current = rechecks.confirm(tx, row, now)
         if current:
-            scim.record_claim(tx, row.issuer, person.directory_id, row.username, now)
+            scim.record_claim(tx, settings.issuer, person.directory_id, row.username, now)
+            managed_accounts.record_sso_address(
+                tx, OPERATOR, row.username, person.address, now, verified=person.address_verified
+            )
             if person.groups.names is not None:
                 removed_groups.expire(tx, row.username, now, keep=set(person.groups.names))
         return current

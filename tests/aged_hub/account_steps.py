@@ -245,6 +245,7 @@ async def map_groups(site: Site) -> None:
     fields = {"group": aged.CONTRACTORS, "organization": LARGE_ORG, "role": "read"}
     await site.form("/admin/identity/groups", fields)
     assert site.count(s.Membership, LARGE_ORG) == members
+    await site.command("sso", "move")
     await site.command("sso", "remove", aged.CONTRACTORS)
     assert site.count(s.Membership, LARGE_ORG) == members - site.size.contractors
 

@@ -291,7 +291,8 @@ class History:
                 updated_at=when,
             )
             scim.put_user(tx, OPERATOR, sso_issuer, row, when)
-            scim.change_members(tx, sso_issuer, scim_id(EVERYONE), [row.id], [], when)
+            everyone = scim.find_group(tx, scim_id(EVERYONE))
+            scim.change_members(tx, [row.id], sso_issuer, everyone, "add", when)
             organizations.add_member(tx, OPERATOR, LARGE_ORG, name, "write", when)
 
         def contract(tx: Transaction, number: int) -> None:

@@ -126,7 +126,7 @@ def remove(tx: Transaction, origin: Origin, username: str, address: str, now: da
     for link in list(tx.find(Link, "user", user.username, PURPOSE)):
         if link.address == address:
             tx.delete(link)
-    _cancel_emailed_links(tx, user)
+    cancel_emailed_links(tx, user)
     _put(tx, user, tuple(email for email in user.emails if email != found), now)
     params = audit_params.email(address, public=found.public)
     audit.record(tx, origin, "email.remove", params, now, user=user.username)
@@ -141,11 +141,40 @@ def choose_primary(
         raise Invalid({"email": "verify the address first"})
     values = {"username": user.username, "address": address}
     mail_queue.queue_for_users(tx, [user.username], "email_primary", values, now)
-    _cancel_emailed_links(tx, user)
+    cancel_emailed_links(tx, user)
     _choose(tx, origin, user, address, "primary", now)
 
 
-def _cancel_emailed_links(tx: Transaction, user: User) -> None:
+def assign(
+    tx: Transaction, origin: Origin, username: str, address: str, former: str | None, now: datetime
+) -> None:
+    """Give an account the directory's address, in place of the `former` one that it assigned.
+
+    Without a former address, a new one becomes primary. No other account may have verified it.
+    """
+    user = users.find(tx, username)
+    is_new = all(email.address != address for email in user.emails)
+    replaced = next((each for each in user.emails if each.address == former != address), None)
+    if is_new:
+        _put(tx, user, (*user.emails, Email(address=address)), now)
+        audit.record(tx, origin, "email.add", audit_params.email(address), now, user=username)
+    mark_verified(tx, origin, username, address, now, proven=True)
+    if replaced.primary if replaced else is_new:
+        cancel_emailed_links(tx, user)
+        _choose(tx, origin, users.find(tx, username), address, "primary", now)
+    if replaced is not None:
+        if replaced.public:
+            _choose(tx, origin, users.find(tx, username), address, "public", now)
+        remove(tx, origin, username, replaced.address, now)
+
+
+def unverify(tx: Transaction, user: User, address: str, now: datetime) -> None:
+    """Free an address for another account."""
+    cancel_emailed_links(tx, user)
+    _change(tx, user, address, now, verified=False)
+
+
+def cancel_emailed_links(tx: Transaction, user: User) -> None:
     """Reset and reauthentication links were sent to an address that the user may have lost."""
     for purpose in ("password", users.CONFIRM):
         for link in list(tx.find(Link, "user", user.username, purpose)):

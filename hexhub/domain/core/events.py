@@ -105,6 +105,7 @@ CHANGES: Mapping[str, str] = {
     "session.revoke_all": "revoked all sessions of {username}",
     "identity.link": "linked an account to an SSO identity",
     "identity.unlink": "unlinked an account from an SSO identity",
+    "sso.move": "confirmed the SSO issuer {issuer}",
     "group.map": "mapped the group {group} to {right}",
     "group.unmap": "removed the mapping of the group {group} to {right}",
     "token.revoke": "revoked an access token",

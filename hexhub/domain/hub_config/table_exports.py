@@ -161,6 +161,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         "copied_tables",
         "ownership_backups",
         "ownership_storage",
+        "sso_providers",
         "storage_locations",
         "storage_migration",
         "takeover",

@@ -166,6 +166,13 @@ def withdraw_claims(
         _store_groups(tx, username, OIDC, kept, now)
 
 
+def withdraw_all(tx: Transaction, username: str, now: datetime) -> None:
+    """Remove every group of a deleted SCIM user. Its last ID token describes a former user."""
+    withdraw_claims(tx, username, (), now, lasting=True)
+    _store_groups(tx, username, OIDC, (), now)
+    apply(tx, username, (), SCIM, now)
+
+
 def _store_groups(
     tx: Transaction, username: str, source: str, groups: tuple[str, ...], now: datetime
 ) -> None:

@@ -1,6 +1,6 @@
 """SSO identities: the links between users of the OpenID provider and accounts.
 
-An identity is an issuer and a subject, never a username or email address, because those are
+An identity is a provider and a subject, never a username or email address, because those are
 reassigned. Therefore only its owner can link an existing account.
 """
 
@@ -16,7 +16,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import sessions, users
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.sso import group_roles, rechecks
+from hexhub.domain.sso import group_roles, managed_accounts, providers, rechecks
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import Identity, PendingSignUp, ScimAccount, ScimUser, User
 
@@ -28,7 +28,8 @@ def id_of(issuer: str, subject: str) -> str:
 
 def find(view: View, issuer: str, subject: str) -> Identity | None:
     """Return the identity of a subject, if it is linked."""
-    return view.get(Identity, id_of(issuer, subject))
+    found = (view.get(Identity, id_of(url, subject)) for url in providers.urls(view, issuer))
+    return next(filter(None, found), None)
 
 
 def of_user(view: View, username: str) -> Identity | None:
@@ -63,7 +64,7 @@ def link(
     if other is not None and other.username != username:
         raise Invalid({"identity": f"is already linked to {other.username}"})
     former = of_user(tx, username)
-    if former is not None and former.issuer == issuer and former.subject != subject:
+    if former and former.issuer in providers.urls(tx, issuer) and former.subject != subject:
         raise Invalid({"identity": f"{username} is linked to another SSO identity: unlink first"})
     if former is not None:
         tx.delete(former)
@@ -77,6 +78,7 @@ def link(
         signed_in_at=now,
     )
     tx.put(row)
+    providers.register(tx, issuer)
     if pending := tx.get(PendingSignUp, row.id):
         tx.delete(pending)
     _audit(tx, origin, "identity.link", row, now)
@@ -111,6 +113,7 @@ def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Ide
             tx.delete(account)
     sessions.terminate_all(tx, f"user:{username}", now)
     group_roles.apply(tx, username, (), group_roles.OIDC, now)
+    managed_accounts.forget_sso_address(tx, username, now)
     _audit(tx, origin, "identity.unlink", row, now)
     return row
 

@@ -7,10 +7,10 @@ establish a match.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from itertools import islice
-from typing import TypeVar
+from typing import Literal, TypeAlias, TypeVar
 
 import msgspec
 
@@ -18,7 +18,8 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import suspension, users
 from hexhub.domain.core import scim_token, suspension_state, validation
 from hexhub.domain.core.audit import OPERATOR, Origin
-from hexhub.domain.sso import group_roles, identities, removed_groups
+from hexhub.domain.core.budget import Budget
+from hexhub.domain.sso import group_roles, identities, managed_accounts, providers, removed_groups
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.schema import (
@@ -32,6 +33,8 @@ from hexhub.schema import (
 )
 
 R = TypeVar("R", ScimUser, ScimGroup)
+MemberChange: TypeAlias = Literal["add", "remove", "rename", "dissolve"]
+"""`dissolve` removes a member of a deleted group, which the user's next ID token can restore."""
 
 GROUPS_MAX = group_roles.GROUPS_MAX // 3
 """The limit per user. Each group contributes up to three names for mappings."""
@@ -44,6 +47,25 @@ class Outdated(StateConflict):
 def claim_of(issuer: str, value: str) -> str:
     """Return the key of the `ScimAccount` for a claim value."""
     return digest(f"{issuer}\0{value}")
+
+
+def _matches(view: View, urls: Iterable[str], value: str | None) -> list[ScimAccount]:
+    found = (view.get(ScimAccount, claim_of(url, value)) for url in urls if value)
+    return list(filter(None, found))
+
+
+def _match(view: View, issuer: str, value: str | None) -> ScimAccount | None:
+    return next(iter(_matches(view, providers.urls(view, issuer), value)), None)
+
+
+def earlier_issuer(view: View, issuer: str, subject: str | None, claim: str | None) -> str | None:
+    """Return the undecided URL under which a user is known who is unknown under this issuer."""
+    if _match(view, issuer, claim) or (subject and identities.find(view, issuer, subject)):
+        return None
+    for url in providers.undecided(view, issuer):
+        if _matches(view, [url], claim) or (subject and identities.find(view, url, subject)):
+            return url
+    return None
 
 
 def find_user(view: View, id: str) -> ScimUser:
@@ -76,11 +98,9 @@ def members(view: View, group: str, after: str, count: int) -> list[str]:
     return [row.user for row in islice(rows, count)]
 
 
-def check_users(view: View, ids: Iterable[str]) -> None:
-    """Raise Invalid unless all of these SCIM users exist."""
-    for id in ids:
-        if view.get(ScimUser, id) is None:
-            raise Invalid({"members": f"there is no user {id}"})
+def existing_users(view: View, ids: Iterable[str]) -> list[str]:
+    """Return the IDs that belong to a SCIM user."""
+    return [id for id in ids if view.get(ScimUser, id) is not None]
 
 
 def put_user(
@@ -102,13 +122,12 @@ def put_user(
     tx.put(row)
     if before is not None and before.external_id not in (None, row.external_id):
         _change_external_id(tx, origin, issuer, before, row, now)
-        before = None
-    if (
-        before is None
-        or not (before.is_active and row.is_active)
-        or account_of(tx, issuer, row) is None
-    ):
-        _sync_account(tx, origin, issuer, row, now)
+    found = _require_accounts(tx, issuer, row)
+    if not found and row.is_active and row.external_id is not None:
+        providers.register(tx, issuer)
+        found = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
+    for account in found:
+        _sync_account(tx, origin, account, row, now)
     return row
 
 
@@ -122,15 +141,12 @@ def delete_user(tx: Transaction, origin: Origin, issuer: str, id: str, now: date
 
 
 def _sync_account(
-    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
+    tx: Transaction, origin: Origin, account: ScimAccount, row: ScimUser, now: datetime
 ) -> None:
-    """Apply the state and groups of a SCIM user, creating the account if necessary."""
-    account = account_of(tx, issuer, row)
-    if account is None and row.is_active and row.external_id is not None:
-        account = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
-    if account is not None:
-        _set_active(tx, origin, account, row.is_active, now)
-        set_groups(tx, row.id, account.username, now)
+    """Apply all that the directory has said about a user, whichever part has changed."""
+    _set_active(tx, origin, account, row.is_active, now)
+    set_groups(tx, row.id, account.username, now)
+    managed_accounts.record_scim_address(tx, origin, account.username, address_of(row), now)
 
 
 def _change_external_id(
@@ -140,11 +156,16 @@ def _change_external_id(
     account = account_of(tx, issuer, before)
     if account is not None and row.external_id is not None:
         claim = claim_of(issuer, row.external_id)
-        target = tx.get(ScimAccount, claim)
+        target = _match(tx, issuer, row.external_id)
         if target is not None and target.username == account.username:
             tx.delete(account)
             return
-        if target is None and identities.of_user(tx, account.username) is None:
+        # Okta reactivates a deprovisioned user when a newcomer gets the same login.
+        is_reused = row.is_active and not before.is_active
+        if is_reused:
+            for member in list(tx.find(ScimMember, "user", row.id)):
+                tx.delete(member)
+        elif target is None and identities.of_user(tx, account.username) is None:
             tx.delete(account)
             tx.put(msgspec.structs.replace(account, claim=claim))
             return
@@ -154,29 +175,31 @@ def _change_external_id(
 def _deprovision(
     tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
 ) -> None:
-    """Suspend the account of a SCIM user and remove its SCIM groups."""
-    account = account_of(tx, issuer, row)
-    if account is not None:
+    """Suspend the account of a SCIM user and remove its groups."""
+    for account in _require_accounts(tx, issuer, row):
         # Groups first, so that the suspension does not offboard from their organizations again.
-        group_roles.apply(tx, account.username, (), group_roles.SCIM, now)
+        group_roles.withdraw_all(tx, account.username, now)
         _set_active(tx, origin, account, False, now)
+        managed_accounts.record_scim_address(tx, origin, account.username, None, now)
 
 
 def _create_account(
     tx: Transaction, origin: Origin, claim: str, row: ScimUser, now: datetime
-) -> ScimAccount | None:
-    """Create an account to link at the first sign-in; None if the name or email is unavailable."""
+) -> list[ScimAccount]:
+    """Create an account to link at the first sign-in, unless the name or email is unavailable."""
     username, address = identities.username_from(row.user_name), address_of(row)
+    if address is not None and validation.address(address) is None:
+        managed_accounts.release(tx, address, now)
     name = row.attributes.get("displayName") or row.attributes.get("name", {}).get("formatted")
     if name is None or validation.full_name(name) is not None:
         name = None
     try:
         user = users.create(tx, origin, username, address, None, now, verified=True, full_name=name)
     except Invalid:
-        return None
+        return []
     account = ScimAccount(claim=claim, username=user.username)
     tx.put(account)
-    return account
+    return [account]
 
 
 def address_of(row: ScimUser) -> str | None:
@@ -218,15 +241,43 @@ def _reject_own_reactivation(view: View, origin: Origin, user: User) -> None:
 def accounts(view: View, issuer: str, ids: Iterable[str]) -> list[str]:
     """Return the usernames of the accounts that match these SCIM users."""
     rows = [view.get(ScimUser, id) for id in ids]
-    found = [account_of(view, issuer, row) for row in rows if row is not None]
-    return [account.username for account in found if account is not None]
+    urls = providers.urls(view, issuer)
+    return [each.username for row in rows if row for each in _matches(view, urls, row.external_id)]
 
 
 def account_of(view: View, issuer: str, row: ScimUser) -> ScimAccount | None:
     """Return the account that matches a SCIM user."""
-    if row.external_id is None:
-        return None
-    return view.get(ScimAccount, claim_of(issuer, row.external_id))
+    return _match(view, issuer, row.external_id)
+
+
+def _require_accounts(view: View, issuer: str, row: ScimUser) -> list[ScimAccount]:
+    """Return the accounts that a request affects. Raises IssuerChanged.
+
+    A user who signed in after a move, and before the operator confirmed it, can have two.
+    """
+    found = _matches(view, providers.urls(view, issuer), row.external_id)
+    if not found and (earlier := earlier_issuer(view, issuer, None, row.external_id)):
+        raise providers.IssuerChanged(earlier)
+    return found
+
+
+def sync_addresses(tx: Transaction, issuer: str, ids: Sequence[str], now: datetime) -> int:
+    """Apply the addresses of one batch of these SCIM users. Returns how many are done."""
+    done = 0
+    for id in Budget(tx).take(ids):
+        done += 1
+        if (row := tx.get(ScimUser, id)) and (account := account_of(tx, issuer, row)):
+            origin, address = scim_token.ORIGIN, address_of(row)
+            managed_accounts.record_scim_address(tx, origin, account.username, address, now)
+    return done
+
+
+def has_outdated_address(view: View, issuer: str, row: ScimUser) -> bool:
+    """Whether an active SCIM user's address has yet to reach the account."""
+    account = account_of(view, issuer, row) if row.is_active else None
+    return account is not None and managed_accounts.needs_scim_address(
+        view, account.username, address_of(row)
+    )
 
 
 # Groups
@@ -264,58 +315,38 @@ def put_group(tx: Transaction, row: ScimGroup, now: datetime) -> ScimGroup:
 
 def change_members(
     tx: Transaction,
+    ids: Sequence[str],
     issuer: str,
-    group: str,
-    add: Iterable[str],
-    remove: Iterable[str],
+    group: ScimGroup,
+    change: MemberChange,
     now: datetime,
-    *,
-    lasting: bool = True,
-) -> dict[str, list[str]]:
-    """Add and remove a SCIM group's members and update their roles. Raises NotFound, Invalid.
+) -> dict[str, dict[str, list[str]]]:
+    """Apply a change to one batch of these SCIM users. Raises NotFound, Invalid, IssuerChanged.
 
-    Unless `lasting`, the user's next ID token can restore a removed group. Returns the
-    organizations without a free seat, by username.
+    Returns, for each ID that is done, the organizations without a free seat by username.
     """
-    find_group(tx, group)
-    changed = []
-    for id in add:
-        check_users(tx, [id])
-        if tx.get(ScimMember, group, id) is None:
-            if sum(1 for _ in tx.find(ScimMember, "user", id)) >= GROUPS_MAX:
-                raise Invalid({"members": f"{id} is in {GROUPS_MAX} groups already"})
-            tx.put(ScimMember(group=group, user=id))
-            changed.append(id)
-    for id in remove:
-        row = tx.get(ScimMember, group, id)
-        if row is not None:
-            tx.delete(row)
-            changed.append(id)
-            for username in accounts(tx, issuer, [id]):
-                group_roles.withdraw_claims(
-                    tx, username, _group_names(tx, id), now, lasting=lasting
-                )
-    return apply_groups(tx, issuer, changed, now)
+    find_group(tx, group.id)
+    return {id: _change_member(tx, id, issuer, group, change, now) for id in Budget(tx).take(ids)}
 
 
-def apply_groups(
-    tx: Transaction,
-    issuer: str,
-    user_ids: Iterable[str],
-    now: datetime,
-    changed: ScimGroup | None = None,
+def _change_member(
+    tx: Transaction, id: str, issuer: str, group: ScimGroup, change: MemberChange, now: datetime
 ) -> dict[str, list[str]]:
-    """Update the roles of SCIM users. Returns the organizations without a free seat, by username.
-
-    `changed` is a group that is being renamed.
-    """
-    full = {}
-    for id in user_ids:
-        row = tx.get(ScimUser, id)
-        account = None if row is None else account_of(tx, issuer, row)
-        if account is not None:
-            full[account.username] = set_groups(tx, id, account.username, now, changed)
-    return full
+    user, member = tx.get(ScimUser, id), tx.get(ScimMember, group.id, id)
+    if user is None or (member is not None) == (change == "add"):
+        return {}
+    usernames = [account.username for account in _require_accounts(tx, issuer, user)]
+    if member is None:
+        if sum(1 for _ in tx.find(ScimMember, "user", id)) >= GROUPS_MAX:
+            raise Invalid({"members": f"{id} is in {GROUPS_MAX} groups already"})
+        tx.put(ScimMember(group=group.id, user=id))
+    elif change != "rename":
+        tx.delete(member)
+        for username in usernames:
+            remaining = _group_names(tx, id)
+            group_roles.withdraw_claims(tx, username, remaining, now, lasting=change == "remove")
+    renamed = group if change == "rename" else None
+    return {username: set_groups(tx, id, username, now, renamed) for username in usernames}
 
 
 def delete_group(tx: Transaction, id: str) -> None:
@@ -328,7 +359,7 @@ def delete_group(tx: Transaction, id: str) -> None:
 
 def pending_account(view: View, issuer: str, claim: str) -> ScimAccount | None:
     """Return the account that SCIM created for a user who has not signed in yet."""
-    account = view.get(ScimAccount, claim_of(issuer, claim)) if claim else None
+    account = _match(view, issuer, claim)
     if (
         account is None
         or account.unlinked
@@ -377,8 +408,8 @@ def record_claim(tx: Transaction, issuer: str, claim: str, username: str, now: d
     """Record the SCIM claim of an account, and apply the state of the matching SCIM user."""
     if not claim:
         return
-    wanted, person = claim_of(issuer, claim), find_by_claim(tx, claim)
-    before = tx.get(ScimAccount, wanted)
+    before, person = _match(tx, issuer, claim), find_by_claim(tx, claim)
+    wanted = before.claim if before else claim_of(issuer, claim)
     if before is not None and before.username == username:
         if before.unlinked:
             tx.put(msgspec.structs.replace(before, unlinked=False))
@@ -388,12 +419,12 @@ def record_claim(tx: Transaction, issuer: str, claim: str, username: str, now: d
         if identities.of_user(tx, before.username) is None:
             _set_active(tx, OPERATOR, before, False, now)
         group_roles.apply(tx, before.username, (), group_roles.SCIM, now)
+        managed_accounts.record_scim_address(tx, OPERATOR, before.username, None, now)
     account = ScimAccount(claim=wanted, username=username)
     tx.put(account)
     if person is None:
         return  # Earlier matches remain: a new claim must not take the account away from SCIM.
-    _set_active(tx, OPERATOR, account, person.is_active, now)
-    set_groups(tx, person.id, username, now)
+    _sync_account(tx, OPERATOR, account, person, now)
     for former in list(tx.find(ScimAccount, "user", username)):
         if former.claim != wanted and not former.unlinked:
             tx.delete(former)

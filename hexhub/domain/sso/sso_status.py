@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from cluster import View
 from hexhub.domain.core import encryption
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
-from hexhub.domain.sso import group_roles, scim
+from hexhub.domain.sso import group_roles, managed_accounts, providers, scim
 from hexhub.domain.sso.rechecks import awaits_takeover
 from hexhub.schema import Identity, ScimAccount, ScimUser, User, UserGroups
 
@@ -29,9 +29,20 @@ class Status:
     unchecked_users: list[Entry]
     unmatched_scim_users: list[Entry]
     detached_accounts: list[Entry]
+    restricted_accounts: list[Entry] = field(default_factory=list)
+    """Accounts with a password that SSO would refuse, or with an address that is not current."""
+    earlier_issuers: list[Entry] = field(default_factory=list)
 
 
-def status(view: View, issuer: str, root: bytes, now: datetime, *, rechecks: bool) -> Status:
+def status(
+    view: View,
+    issuer: str,
+    root: bytes,
+    now: datetime,
+    *,
+    rechecks: bool,
+    required_group: str | None = None,
+) -> Status:
     """Report the users whom SSO re-checks or SCIM would fail to deprovision.
 
     This reads whole tables, so call it on a thread.
@@ -40,6 +51,8 @@ def status(view: View, issuer: str, root: bytes, now: datetime, *, rechecks: boo
         _unchecked(view, issuer, root, now) if rechecks else (),
         _unmatched(view, issuer),
         (*_detached(view), *_overridden(view, issuer)),
+        _restricted(view, required_group),
+        [Entry(url, "accounts belong to it") for url in providers.undecided(view, issuer)],
     )
     return Status(*(sorted(entries, key=lambda entry: entry.name) for entries in found))
 
@@ -56,7 +69,7 @@ def _unchecked(view: View, issuer: str, root: bytes, now: datetime) -> Iterator[
 
 
 def _obstacle(view: View, row: Identity, issuer: str, root: bytes, now: datetime) -> str | None:
-    if row.issuer != issuer:
+    if row.issuer not in providers.urls(view, issuer):
         return "linked to a previous provider"
     if row.suspended_at is not None:
         return "resumed by an administrator, with no SSO sign-in since"
@@ -74,8 +87,28 @@ def _obstacle(view: View, row: Identity, issuer: str, root: bytes, now: datetime
 def _unmatched(view: View, issuer: str) -> Iterator[Entry]:
     for row in view.scan(ScimUser):
         if scim.account_of(view, issuer, row) is None:
-            reason = "no account has its externalId" if row.external_id else "no externalId"
-            yield Entry(row.user_name, reason if row.is_active else f"deactivated, {reason}")
+            yield Entry(row.user_name, _why_unmatched(view, issuer, row))
+
+
+def _why_unmatched(view: View, issuer: str, row: ScimUser) -> str:
+    reason = "no account has its externalId" if row.external_id else "no externalId"
+    if scim.earlier_issuer(view, issuer, None, row.external_id):
+        return "its account belongs to an earlier issuer URL"
+    if not row.is_active:
+        return f"deactivated, {reason}"
+    # An active user would otherwise have received an account.
+    return f"{reason}, and its username or email is taken or invalid" if row.external_id else reason
+
+
+def _restricted(view: View, required_group: str | None) -> Iterator[Entry]:
+    for user in view.scan(User):
+        if user.disabled:
+            continue
+        account = managed_accounts.derive(managed_accounts.load(view, user), required_group)
+        if user.password_hash is not None and account.reset_refusal:
+            yield Entry(user.username, f"has a password, but {account.reset_refusal}")
+        elif account.address not in (None, *user.verified_addresses):
+            yield Entry(user.username, f"lacks its directory address {account.address}")
 
 
 def _overridden(view: View, issuer: str) -> Iterator[Entry]:

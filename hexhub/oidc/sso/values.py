@@ -6,6 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
+from hexhub.domain.sso import managed_accounts
 from hexhub.domain.sso.groups_claim import UNKNOWN, Groups
 from hexhub.errors import HubError
 from hexhub.oidc.openid import Claims
@@ -53,7 +54,7 @@ class ProviderSettings:
 
     def allows_groups(self, groups: Groups, known: Collection[str] = ()) -> bool:
         """Whether the groups satisfy `required_group`. `known` are the groups from SCIM."""
-        return self.required_group is None or self.required_group in (*(groups.names or ()), *known)
+        return managed_accounts.admits(self.required_group, (*(groups.names or ()), *known))
 
 
 @dataclass(frozen=True, slots=True)

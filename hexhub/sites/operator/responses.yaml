@@ -273,7 +273,9 @@ routes:
   GET /signing-keys: {url: str, keys: [*signing_key]}
   POST /signing-keys/rotate: {url: str, keys: [*signing_key], unreachable: [str]}
   GET /sso/status: {unchecked_users: [{name: str, reason: str}], unmatched_scim_users: [{name: str,
-    reason: str}], detached_accounts: [{name: str, reason: str}]}
+    reason: str}], detached_accounts: [{name: str, reason: str}],
+    restricted_accounts: [{name: str, reason: str}], earlier_issuers: [{name: str, reason: str}]}
+  POST /sso/move: {issuer: str, from: [str]}
   GET /sso/groups: [*group]
   POST /sso/groups: {<<: *group, people: int}
   POST /sso/groups/remove: {removed: [*group], people: int}

@@ -6,7 +6,9 @@ from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.sso import group_roles
+from hexhub.domain.sso import group_roles, providers
+from hexhub.errors import StateConflict
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupMapping
@@ -20,7 +22,7 @@ from hexhub.sites.operator.pipeline import (
 )
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import sso_status
-from hexhub.tasks.sso_group_roles import apply_removal, apply_to_all
+from hexhub.tasks.sso_group_roles import apply_removal, apply_to_all, register_issuers
 
 routes = Routes(operator_pipeline)
 
@@ -39,6 +41,26 @@ def _shown(row: GroupMapping) -> dict[str, object]:
 async def status(call: Call) -> StreamResponse:
     """List the users whom re-checks or SCIM would fail to deprovision."""
     return json_response(asdict(await sso_status.load(call.hub)))
+
+
+@routes.post("/sso/move", allow=WRITE)
+@Spec(body={"from": str | None, "new_provider": bool})
+async def move(call: Call) -> StreamResponse:
+    """State whether the configured issuer is an earlier issuer's provider under a new URL."""
+    store, settings = call.hub.store, call.hub.auth.sso.settings
+    if settings is None:
+        raise StateConflict("SSO is not configured: set HEXHUB_OIDC_ISSUER to the new URL first")
+    earlier, is_new = call.body.get("from"), parameters.flag(call, "new_provider")
+    await register_issuers(store, settings.issuer)
+    decided = await store.revoke(
+        providers.move,
+        operator_origin(call),
+        settings.issuer,
+        str(earlier) if earlier else None,
+        call.now,
+        same=not is_new,
+    )
+    return json_response({"issuer": settings.issuer, "from": decided})
 
 
 @routes.get("/sso/groups", allow=READ)

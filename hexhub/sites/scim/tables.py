@@ -39,8 +39,6 @@ Row = ScimUser | ScimGroup
 
 READ_BATCH = 500
 """Rows that are read in one step of the event loop."""
-WRITE_BATCH = 50
-"""Users whose permissions change in one transaction."""
 MEMBERS_MAX = 20_000
 """A page of groups is cut off after this many members in total."""
 INDEXES: Mapping[type[Row], Mapping[str, str]] = {
@@ -157,7 +155,7 @@ class Tables(ScimStorage):
         members = self._known(resource)
         put, row = scim.put_group, resources.group_row(resource, id, 0, now, now)
         row = self._do(self._store.transact(put, row, now))
-        self.change_members(id, members, ())
+        self._change_members(row, members, "add")
         return resources.group(row, members)
 
     def update(
@@ -174,6 +172,8 @@ class Tables(ScimStorage):
         if isinstance(resource, User):
             user = self._do(self._read(scim.find_user, id))
             new = resources.user_row(resource, id, version, now, user.created_at)
+            if new.external_id is None and self._asked.method == "PUT":
+                new = msgspec.structs.replace(new, external_id=user.external_id)
             if new.active is None and not user.is_active:  # only an explicit value restores access
                 removed = self._asked.method == "PATCH"
                 new = msgspec.structs.replace(new, active=False, active_removed=removed)
@@ -189,8 +189,7 @@ class Tables(ScimStorage):
         )
         if (row.display_name, row.external_id) != (before.display_name, before.external_id):
             # Write the group last, so that the provider's retry repeats an interrupted update.
-            for some in _batches(wanted):
-                self._update_memberships(scim.apply_groups, self._asked.issuer, some, now, row)
+            self._change_members(row, wanted, "rename")
         return resources.group(self._revoke(scim.put_group, row, now), wanted)
 
     def delete(
@@ -206,33 +205,39 @@ class Tables(ScimStorage):
             delete = scim.delete_user
             self._revoke(delete, asked.origin, asked.issuer, resource_id, asked.hub.now())
             return
-        self.change_members(resource_id, (), self._members(resource_id), ends=False)
+        # Providers recreate groups that they lose track of, which must not lock out every user.
+        group = self._do(self._read(scim.find_group, resource_id))
+        self._change_members(group, self._members(resource_id), "dissolve")
         self._revoke(scim.delete_group, resource_id)
 
     def bare_group(self, id: str) -> Group:
         """A group without its members."""
         return resources.group(self._do(self._read(scim.find_group, id)), None)
 
-    def change_members(
-        self, group: str, add: Collection[str], remove: Collection[str], *, ends: bool = True
+    def change_members(self, group: str, add: Collection[str], remove: Collection[str]) -> None:
+        """Add and remove group members."""
+        row = self._do(self._read(scim.find_group, group))
+        self._change_members(row, add, "add")
+        self._change_members(row, remove, "remove")
+
+    def _change_members(
+        self, group: ScimGroup, ids: Collection[str], change: scim.MemberChange
     ) -> None:
-        """Add and remove group members in batches.
+        """Use as many transactions as the group's mappings require."""
+        asked = self._asked
+        for some in _batches(ids):
+            while some:
+                now = asked.hub.now()
+                done = self._revoke(scim.change_members, some, asked.issuer, group, change, now)
+                some = some[len(done) :]
+                for full in done.values():
+                    self._report_full_organizations(full)
+                if change == "remove":
+                    self._suspend_removed(group, done)
 
-        With `ends=False`, for a deleted group, no user is suspended and ID tokens can restore it.
-        Providers recreate groups that they lose track of, which must not lock out every user.
-        """
-        asked, change = self._asked, scim.change_members
-        for some in _batches(add):
-            self._update_memberships(change, asked.issuer, group, some, (), asked.hub.now())
-        for some in _batches(remove):
-            now = asked.hub.now()
-            self._update_memberships(change, asked.issuer, group, (), some, now, lasting=ends)
-            if ends:
-                self._suspend_removed(group, some)
-
-    def _suspend_removed(self, group: str, ids: Collection[str]) -> None:
+    def _suspend_removed(self, row: ScimGroup, ids: Collection[str]) -> None:
         """Suspend users who were removed from the group required for sign-in."""
-        hub, row = self._asked.hub, self._do(self._read(scim.find_group, group))
+        hub = self._asked.hub
         settings = hub.auth.sso.settings
         if settings is None or settings.required_group is None:
             return
@@ -245,15 +250,9 @@ class Tables(ScimStorage):
         asked, put = self._asked, scim.put_user
         return resources.user(self._revoke(put, asked.origin, asked.issuer, row, row.updated_at))
 
-    def _update_memberships(
-        self,
-        work: Callable[Concatenate[Transaction, P], Mapping[str, list[str]]],
-        *args: P.args,
-        **kwargs: P.kwargs,
-    ) -> None:
-        """Update group-based memberships, and report seat shortages to administrators."""
+    def _report_full_organizations(self, by_username: Mapping[str, list[str]]) -> None:
         note, now = self._asked.hub.auth.sso.failures.record, self._asked.hub.now()
-        for username, full in self._revoke(work, *args, **kwargs).items():
+        for username, full in by_username.items():
             for name in full:
                 cause = f"{name} has no seat left for a member of a mapped group"
                 event = "SSO group membership not granted"
@@ -268,11 +267,10 @@ class Tables(ScimStorage):
         return self._do(self._store.revoke(work, *args, **kwargs))
 
     def _known(self, group: Group) -> dict[str, None]:
-        """Return the group's member IDs, after checking that each user exists."""
-        wanted = resources.members_of(group)
-        for some in _batches(wanted, READ_BATCH):
-            self._do(self._read(scim.check_users, some))
-        return wanted
+        """Return the group's member IDs. An unknown one must not block the other changes."""
+        batches = _batches(resources.members_of(group))
+        found = (self._do(self._read(scim.existing_users, some)) for some in batches)
+        return {id: None for some in found for id in some}
 
 
 def _look_up(view: View, record: type[Row], index: str, value: str) -> Sequence[Row]:
@@ -286,8 +284,8 @@ def _following(view: View, record: type[Row], after: str) -> Sequence[Row]:
     return list(islice(view.scan(record, after=(after,) if after else None), READ_BATCH))
 
 
-def _batches(ids: Collection[str], size: int = WRITE_BATCH) -> Iterator[tuple[str, ...]]:
-    left = iter(ids)
+def _batches(ids: Collection[str], size: int = READ_BATCH) -> Iterator[tuple[str, ...]]:
+    left = iter(dict.fromkeys(ids))
     while part := tuple(islice(left, size)):
         yield part
 

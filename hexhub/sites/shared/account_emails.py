@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from dataclasses import replace
+from datetime import timedelta
 from urllib.parse import urlencode
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import emails, users
 from hexhub.domain.core import mail_queue
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Forbidden, NotFound, TooManyRequests
 from hexhub.http import auth
 from hexhub.http.call import Call
@@ -81,7 +83,7 @@ async def confirm_sign_in(call: Call, username: str, back: str) -> None:
 
 
 async def reset_password(call: Call, who: str) -> None:
-    """Email a reset link to the primary address. `who` is a username or verified address.
+    """Email a reset link. `who` is a username or verified address.
 
     An unknown user also causes a write, so timing does not reveal whether the account exists.
     Raises TooManyRequests, or Forbidden if password sign-in is disabled.
@@ -101,7 +103,44 @@ async def reset_password(call: Call, who: str) -> None:
         hub.auth.attempts.record_failure(MAIL_OF_USER, user.username, call.now)
     username = user.username if user else ""
     link = _password_address(hub, username, token)
-    await hub.store.transact(_queue, call.origin, username, hub.secret_hash(token), link, call.now)
+
+    def queue(tx: Transaction) -> str | None:
+        token_hash, user = hub.secret_hash(token), tx.get(User, username) if username else None
+        account = _derive(tx, hub, user) if user else None
+        if account is None or account.reset_refusal:
+            tx.put(Link(token_hash=token_hash, purpose="none", username="", expires_at=call.now))
+            return account.reset_refusal if account else None
+        until, values = call.now + GOOD_FOR, {"username": username, "link": link}
+        users.add_link(tx, call.origin, token_hash, "password", username, until, call.now)
+        if account.address is not None:  # the account's own may be a mailbox that was reassigned
+            mail_queue.queue(tx, account.address, "password_reset", values, call.now)
+        else:
+            mail_queue.queue_for_users(tx, [username], "password_reset", values, call.now)
+        return None
+
+    if refusal := await hub.store.transact(queue):
+        cause = f"password reset refused: {refusal}"
+        hub.auth.sso.failures.record(cause, call.now, username, event="password reset refused")
+
+
+def find_password_link(view: View, call: Call, token_hash: str) -> Link:
+    """Return a password link. An emailed one ends when its user could not request it again.
+
+    Raises NotFound.
+    """
+    link = users.find_link(view, token_hash, "password", call.now)
+    user = users.find(view, link.username)
+    if not link.created_by and _derive(view, call.hub, user).reset_refusal:
+        raise NotFound("This link is no longer valid")
+    return link
+
+
+def _derive(view: View, hub: Hub, user: User) -> managed_accounts.Account:
+    """Without SSO, every account is local, whatever an earlier provider reported."""
+    facts, provider = managed_accounts.load(view, user), hub.auth.sso.settings
+    if provider is None:
+        return managed_accounts.derive(replace(facts, is_managed=False))
+    return managed_accounts.derive(facts, provider.required_group)
 
 
 def _find(view: View, who: str) -> User | None:
@@ -112,14 +151,3 @@ def _find(view: View, who: str) -> User | None:
     except NotFound:
         return None
     return user if user is not None and not user.disabled and user.primary is not None else None
-
-
-def _queue(
-    tx: Transaction, origin: Origin, username: str, token_hash: str, link: str, now: datetime
-) -> None:
-    if not username:
-        tx.put(Link(token_hash=token_hash, purpose="none", username="", expires_at=now))
-        return
-    users.add_link(tx, origin, token_hash, "password", username, now + GOOD_FOR, now)
-    values = {"username": username, "link": link}
-    mail_queue.queue_for_users(tx, [username], "password_reset", values, now)

@@ -24,4 +24,5 @@ async def load(hub: Hub) -> Status:
         hub.keys.root,
         hub.now(),
         rechecks=bool(settings.recheck),
+        required_group=settings.required_group,
     )

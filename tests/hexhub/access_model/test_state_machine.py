@@ -296,8 +296,8 @@ class AccessControl(RuleBasedStateMachine):
             if source == "oidc":
                 group_roles.apply(tx, IN_GROUP, [GROUP] * listed, source, now)
             else:
-                added, removed = [IN_GROUP] * listed, [IN_GROUP] * (not listed)
-                scim.change_members(tx, PROVIDER, GROUP, added, removed, now)
+                group, change = scim.find_group(tx, GROUP), "add" if listed else "remove"
+                scim.change_members(tx, [IN_GROUP], PROVIDER, group, change, now)
 
         assert self.operate(report, source, listed)
         self.model.report_group(IN_GROUP, source, listed)

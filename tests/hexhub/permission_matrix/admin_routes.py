@@ -180,6 +180,7 @@ WRITE = (
     "POST /signing-keys/rotate",
     "POST /sso/groups",
     "POST /sso/groups/remove",
+    "POST /sso/move",
     "POST /sso/scim-token",
     "POST /staged/{repository}/{name}/{version}/{act}",
     "POST /storage/claim",

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from aiohttp.web import Response, StreamResponse
 
+from cluster import Transaction
 from hexhub.domain.accounts import users
 from hexhub.domain.core import validation
 from hexhub.domain.core.actors import NOBODY
@@ -14,6 +15,7 @@ from hexhub.errors import Forbidden, Invalid, NotFound, TooManyRequests
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.schema import User
 from hexhub.sites.shared import account_emails
 from hexhub.sites.web.common import browser_sessions, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, form_text
@@ -34,7 +36,7 @@ async def show(call: Call) -> StreamResponse:
     if "key" not in call.query:
         return pages.redirect("/password/reset")
     with call.hub.store.view() as view:
-        link = users.find_link(view, _token_hash(call), "password", call.now)
+        link = account_emails.find_password_link(view, call, _token_hash(call))
     browser_sessions.ensure_visitor_cookie(call)
     if not call.hub.password_sign_in:
         return pages.page(
@@ -52,7 +54,7 @@ async def change(call: Call) -> StreamResponse:
     if not hub.password_sign_in:
         raise Forbidden(auth.PASSWORDS_OFF)
     with hub.store.view() as view:
-        link = users.find_link(view, token_hash, "password", call.now)
+        link = account_emails.find_password_link(view, call, token_hash)
     try:
         validation.check({"password": validation.password(password)})
     except Invalid as error:
@@ -64,9 +66,12 @@ async def change(call: Call) -> StreamResponse:
             errors=error.errors,
         )
     hashed = await hub.auth.passwords.hash(str(password))
-    user = await hub.store.revoke(
-        users.use_password_link, call.origin, token_hash, hashed, call.now
-    )
+
+    def use_link(tx: Transaction) -> User:
+        account_emails.find_password_link(tx, call, token_hash)
+        return users.use_password_link(tx, call.origin, token_hash, hashed, call.now)
+
+    user = await hub.store.revoke(use_link)
     revoked = call.session is not None and call.actor.name == user.username
     call.session = None
     if revoked:
@@ -124,7 +129,11 @@ async def sign_in(call: Call) -> StreamResponse:
     """Sign in with the operator's one-time link when password sign-in is disabled."""
     if call.hub.password_sign_in:
         raise NotFound
-    username = await call.hub.store.transact(
-        users.use_link, _token_hash(call), "password", call.now
-    )
+
+    def use_link(tx: Transaction) -> str:
+        link = account_emails.find_password_link(tx, call, _token_hash(call))
+        tx.delete(link)
+        return link.username
+
+    username = await call.hub.store.transact(use_link)
     return await login.continue_sign_in(call, username, return_paths.HOME, call.now)

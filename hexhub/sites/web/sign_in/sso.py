@@ -7,7 +7,7 @@ import hmac
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import sessions
-from hexhub.domain.sso import group_roles, identities, scim
+from hexhub.domain.sso import group_roles, identities, providers, scim
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.limits.failed_attempts import SIGN_IN
@@ -133,6 +133,10 @@ async def _authorize(call: Call, pending: PendingSignIn, result: SignInResult) -
         claimed = scim.claims_at_sign_in(
             view, person.issuer, person.subject, person.directory_id, person.groups, call.now
         )
+        earlier = scim.earlier_issuer(view, person.issuer, person.subject, person.directory_id)
+    if earlier is not None and call.session is None:  # else the user would get a second account
+        message = f"The URL of {settings.name} has changed. An administrator must confirm that."
+        return _reject(call, pending, message, str(providers.IssuerChanged(earlier)), 503)
     if not settings.allows_groups(claimed, known):
         return await _reject_missing_group(call, pending, person, identity)
     if _is_reauthentication(call, pending):

@@ -9,7 +9,7 @@ from aiohttp.web import Response, StreamResponse
 from cluster import Transaction
 from hexhub.domain.accounts import sessions
 from hexhub.domain.core import encryption
-from hexhub.domain.sso import identities, removed_groups, scim
+from hexhub.domain.sso import identities, managed_accounts, providers, removed_groups, scim
 from hexhub.errors import Errors, Invalid, MemberTooOld, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -54,7 +54,11 @@ async def record_sign_in(call: Call, person: ProviderUser, username: str) -> boo
         issuer, subject = person.issuer, person.subject
         scim.record_claim(tx, issuer, person.directory_id, username, call.now)
         removed_groups.expire(tx, username, call.now)
-        return identities.record_sign_in(tx, issuer, subject, _name(person), kept, call.now)
+        is_open = identities.record_sign_in(tx, issuer, subject, _name(person), kept, call.now)
+        managed_accounts.record_sso_address(
+            tx, call.origin, username, person.address, call.now, verified=person.address_verified
+        )
+        return is_open
 
     is_open = await hub.store.transact(encryption.guarded(hub.keys.root, note))
     if is_open:
@@ -250,8 +254,8 @@ def _settings_page(call: Call, wrong: str | None, status: int = 200) -> Response
     settings, user = require_provider(call), require_session(call)[0]
     with call.hub.store.view() as view:
         identity = identities.of_user(view, user.username)
-    if identity is not None and identity.issuer != settings.issuer:
-        identity = None
+        if identity is not None and identity.issuer not in providers.urls(view, settings.issuer):
+            identity = None
     return pages.page(
         "sign_in/dashboard_sso.html",
         status=status,
