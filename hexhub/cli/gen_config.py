@@ -108,13 +108,21 @@ def nginx(options: Options, given: tuple[str, ...]) -> None:
 def caddy(options: Options, given: tuple[str, ...], tls_internal: bool) -> None:
     """Print a Caddyfile with automatic TLS."""
     config = options.config
-    servers = " ".join(node_addresses(config, given))
+    addresses = node_addresses(config, given)
+    servers, snippet, retry = " ".join(addresses), "", ""
+    if len(addresses) > 1:
+        backward = " ".join(reversed(addresses))
+        snippet = _render_template("caddy_retry", servers=servers, reversed=backward) + "\n"
+        retry = "\t\t\timport hexhub_retry\n"
     name = ", ".join(
         (f"[{host}]" if ":" in host else host) + ("" if port == 443 else f":{port}")
         for host, port in _sites(config)
     )
     tls = "\ttls internal\n" if tls_internal else ""
-    click.echo(_render_template("caddy", name=name, servers=servers, tls=tls), nl=False)
+    text = _render_template(
+        "caddy", name=name, servers=servers, tls=tls, retry_snippet=snippet, retry=retry
+    )
+    click.echo(text, nl=False)
 
 
 @gen_config.command("haproxy")

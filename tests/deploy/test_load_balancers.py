@@ -148,6 +148,35 @@ def test_reads_are_delayed_while_every_node_misses_its_health_checks(balancer, n
         read.result()
 
 
+@pytest.mark.parametrize("path", ["/repo/tarballs/pine-1.0.0.tar", "/api/packages?search=a%20b"])
+def test_a_read_that_returns_503_is_retried_on_another_node(balancer, nodes, path):
+    spoofed = {"X-Forwarded-For": "10.20.0.5"}
+    for faulty in nodes:
+        faulty.statuses[path] = 503
+        for _ in range(6):
+            assert served_by(balancer, "GET", path, headers=spoofed) != faulty.name
+        assert path in faulty.received
+        assert [node.forwarded[path] for node in nodes] == [["127.0.0.1"]] * 3
+        del faulty.statuses[path]
+
+
+def test_a_read_that_every_node_refuses_returns_the_last_response(balancer, nodes):
+    for node in nodes:
+        node.statuses["/repo/versions"] = 503
+    response = balancer.request("GET", "/repo/versions")
+    assert (response.status, response.body[1:]) == (503, b" GET /repo/versions ")
+    served_by(balancer, "GET", "/repo/names")
+
+
+@pytest.mark.parametrize("balancer", ["caddy", "nginx"], indirect=True)
+@pytest.mark.parametrize("method", ["POST", "DELETE"])
+def test_a_write_that_returns_503_is_not_repeated(balancer, nodes, method):
+    for node in nodes:
+        node.statuses["/api/keys"] = 503
+    assert balancer.request(method, "/api/keys", body=b"x").status == 503
+    assert sum(node.received.count("/api/keys") for node in nodes) == 1
+
+
 def test_a_write_with_an_unknown_outcome_is_not_repeated(balancer, nodes):
     assert balancer.request("POST", "/api/crash", body=b"x").status == 502
     assert sum(node.received.count("/api/crash") for node in nodes) == 1
