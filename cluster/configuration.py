@@ -14,6 +14,8 @@ ADD, REMOVE = "add", "rem"
 ADD_REPLICA, EXPIRE, FORGET = "replica", "expire", "forget"
 """ADD_REPLICA adds a replica or demotes a voter. EXPIRE removes a replica that may return, and
 FORGET stops listing it as expired. All three require `log_entries.REPLICAS_VERSION`."""
+FORGOTTEN_MAX = 1000
+"""Bounds `Configuration.forgotten`, because autoscaling creates replicas without end."""
 
 
 class MemberChange(msgspec.Struct, frozen=True, array_like=True):
@@ -31,13 +33,14 @@ class NonVoters(msgspec.Struct, frozen=True):
     replicas: tuple[str, ...] = ()
     expired: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
+    forgotten: tuple[str, ...] = ()
 
 
 NO_NON_VOTERS = NonVoters()
 
 
 class Configuration(msgspec.Struct, frozen=True):
-    """The member IDs as of one log entry. The four sets are disjoint."""
+    """The member IDs as of one log entry. The five collections are disjoint."""
 
     voters: frozenset[str]
     replicas: frozenset[str] = frozenset()
@@ -45,16 +48,22 @@ class Configuration(msgspec.Struct, frozen=True):
     """Former replicas that were absent for too long, and may still serve stale reads."""
     removed: frozenset[str] = frozenset()
     """Former members that left or were removed by an operator. They never rejoin as replicas."""
+    forgotten: tuple[str, ...] = ()
+    """Expired replicas whose stale reads have ended, oldest first, so that they can be removed.
+
+    Members can differ in this list, because older programs drop it from their snapshots.
+    """
 
     @classmethod
     def from_stored(cls, voters: tuple[str, ...], rest: NonVoters) -> Configuration:
         """Build a configuration from its form in the journal and in snapshots."""
-        return cls(*map(frozenset, (voters, rest.replicas, rest.expired, rest.removed)))
+        replicas, expired, removed = map(frozenset, (rest.replicas, rest.expired, rest.removed))
+        return cls(frozenset(voters), replicas, expired, removed, rest.forgotten)
 
     def to_stored(self) -> tuple[tuple[str, ...], NonVoters]:
         """Return the arguments of `from_stored`."""
-        rest = (tuple(sorted(ids)) for ids in (self.replicas, self.expired, self.removed))
-        return tuple(sorted(self.voters)), NonVoters(*rest)
+        rest = [tuple(sorted(ids)) for ids in (self.replicas, self.expired, self.removed)]
+        return tuple(sorted(self.voters)), NonVoters(*rest, self.forgotten)
 
     @property
     def members(self) -> frozenset[str]:
@@ -66,6 +75,11 @@ class Configuration(msgspec.Struct, frozen=True):
         """The members and the expired replicas."""
         return self.members | self.expired
 
+    @property
+    def removable(self) -> frozenset[str]:
+        """The members, and the replicas that may rejoin."""
+        return self.tracked.union(self.forgotten)
+
     def allows(self, change: MemberChange) -> bool:
         """Whether a change is valid. Another one may have preceded it since it was requested."""
         member = change.member
@@ -74,7 +88,7 @@ class Configuration(msgspec.Struct, frozen=True):
         if change.kind == FORGET:
             return member in self.expired
         if change.kind == REMOVE:
-            return member in self.tracked
+            return member in self.removable
         excluded = self.voters | self.expired if change.kind == ADD else self.replicas
         return member not in excluded | self.removed
 
@@ -84,11 +98,15 @@ class Configuration(msgspec.Struct, frozen=True):
         def updated(ids: frozenset[str], kind: str) -> frozenset[str]:
             return ids | {change.member} if change.kind == kind else ids - {change.member}
 
+        forgotten = tuple(each for each in self.forgotten if each != change.member)
+        if change.kind == FORGET:
+            forgotten = (*forgotten, change.member)[-FORGOTTEN_MAX:]
         return Configuration(
             updated(self.voters, ADD),
             updated(self.replicas, ADD_REPLICA),
             updated(self.expired, EXPIRE),
             updated(self.removed, REMOVE),
+            forgotten,
         )
 
 

@@ -600,7 +600,7 @@ class Membership:
     async def _remove(self, raft: Raft, request: Remove, peer: Hello | None = None) -> Reply:
         # An expired replica may share the name of a member.
         while (configuration := await _committed_configuration(raft)) is not None:
-            found = _named(configuration.tracked, request.name)
+            found = _named(configuration.removable, request.name)
             # A node that was never added must not remove the member whose name it shares.
             if not found or (peer and peer.name == request.name and peer.member not in found):
                 return Done()

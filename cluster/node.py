@@ -36,6 +36,7 @@ from cluster.errors import (
     LinkRefused,
     NoLeader,
     NotJoined,
+    OutcomeUnknown,
 )
 from cluster.files import free_bytes, is_read_only, used_bytes
 from cluster.forming import join_or_form, load_former_peers, save_former_peers
@@ -342,6 +343,11 @@ class Node:
         expired = () if self._raft is None else self._raft.configuration.expired
         return tuple(sorted({name_of(member) for member in expired}))
 
+    def removable_names(self) -> frozenset[str]:
+        """The names that `remove` acts on: those of members, and of replicas that may rejoin."""
+        ids = () if self._raft is None else self._raft.configuration.removable
+        return frozenset(map(name_of, ids))
+
     @property
     def voter_ids(self) -> frozenset[str]:
         """The voters' IDs. Pass them as `voters` to have a change rejected once they differ."""
@@ -565,7 +571,24 @@ class Node:
         """
         if name == self.settings.name:
             raise NotJoined(f"{name} is this node: use leave")
-        await self._require_membership().remove(name, voters=voters)
+        membership = self._require_membership()
+        before = None if self._raft is None else self._raft.configuration
+        await membership.remove(name, voters=voters)
+        if before is not None and name in map(name_of, before.forgotten):
+            if name not in map(name_of, before.tracked):
+                await self._confirm_removal(name)
+
+    async def _confirm_removal(self, name: str) -> None:
+        """A leader that has no record of a forgotten replica reports success without a change."""
+        try:
+            await self.store.barrier()
+        except NoLeader as error:
+            raise OutcomeUnknown(f"the leader did not confirm the change: {error}") from error
+        if name in map(name_of, self.raft.configuration.forgotten):
+            raise NotJoined(
+                f"the leader has no record of {name}, which expired while that member ran an "
+                f"older version: transfer leadership to {self.settings.name}, and try again"
+            )
 
     async def transfer(self, name: str | None = None) -> None:
         """Transfer leadership to `name`, or to the most up-to-date other member.

@@ -1,6 +1,14 @@
 """When the leader expires and forgets an absent replica."""
 
-from cluster.configuration import ADD, ADD_REPLICA, EXPIRE, FORGET, Configuration, MemberChange
+from cluster.configuration import (
+    ADD,
+    ADD_REPLICA,
+    EXPIRE,
+    FORGET,
+    FORGOTTEN_MAX,
+    Configuration,
+    MemberChange,
+)
 from cluster.replica_expiry import ReplicaExpiry
 
 
@@ -25,7 +33,7 @@ class Leader:
 def test_an_expired_replica_is_forgotten_after_its_stale_reads_end():
     leader = Leader()
     assert [leader.wait(seconds) for seconds in (10, 2, 50, 100)] == [[], [EXPIRE], [], [FORGET]]
-    assert leader.configuration == Configuration(frozenset("ab"))
+    assert leader.configuration == Configuration(frozenset("ab"), forgotten=("r",))
 
 
 def test_contact_a_new_term_and_rejoining_restart_the_timer():
@@ -53,3 +61,12 @@ def test_expiry_and_promotion_exclude_each_other():
     expire, promote = MemberChange(EXPIRE, "r", "", 0), MemberChange(ADD, "r", "", 0)
     assert not Leader().configuration.apply(promote).allows(expire)
     assert not Leader().configuration.apply(expire).allows(promote)
+
+
+def test_only_the_latest_forgotten_replicas_are_retained_until_they_rejoin():
+    ids = [f"{number}/r" for number in range(FORGOTTEN_MAX + 1)]
+    found = Configuration(frozenset("a"), expired=frozenset(ids))
+    for each in ids:
+        found = found.apply(MemberChange(FORGET, each, "", 0))
+    assert found.forgotten == tuple(ids[1:])
+    assert found.apply(MemberChange(ADD_REPLICA, ids[1], "", 0)).forgotten == tuple(ids[2:])

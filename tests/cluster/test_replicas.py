@@ -247,6 +247,43 @@ async def test_a_removed_replica_does_not_rejoin(members, expired):
     assert roles_on(a) == {"a": "leader"}
 
 
+async def forget_replica(members, leader):
+    """Add the replica r, and stop it until the leader no longer lists it as expired."""
+    await (await add_replica(members, leader)).close()
+    await eventually(lambda: leader.raft.configuration.forgotten and not leader.raft.changing)
+    assert leader.expired_replicas() == ()
+
+
+@pytest.mark.release
+async def test_a_forgotten_replica_can_be_removed_after_a_restart(members):
+    a = await members.open("a", replica_expiry_seconds=0.3)
+    await forget_replica(members, a)
+    for _ in range(3):
+        await a.store.transact(increment, "c")
+    await a.snapshot()
+    a = await members.reopen("a", bind=a.address)
+    assert a.removable_names() == {"a", "r"}
+    await a.remove("r")
+    assert a.removable_names() == {"a"}
+    r = await members.open("r", replica=True, discovery=known(a))
+    await eventually(lambda: r.removed)
+    assert roles_on(a) == {"a": "leader"}
+
+
+@pytest.mark.release
+async def test_a_removal_fails_if_the_leader_has_no_record_of_the_replica(members):
+    a = await members.open("a", replica_expiry_seconds=0.3)
+    b = await members.join("b", a)
+    await forget_replica(members, a)
+    await b.store.barrier()
+    a.raft.configuration = msgspec.structs.replace(a.raft.configuration, forgotten=())
+    with pytest.raises(NotJoined, match="transfer leadership to b"):
+        await b.remove("r")
+    await b.transfer("b")
+    await b.remove("r")
+    assert b.removable_names() == {"a", "b"}
+
+
 async def test_a_wiped_replica_reuses_its_name_only_once_it_is_unreachable(members, tmp_path):
     a = await members.open("a")
     old = await add_replica(members, a)

@@ -1,4 +1,4 @@
-"""A replica with a stable name, as in a StatefulSet, rejoins after it was scaled down."""
+"""A replica with a stable name, as in a StatefulSet, rejoins after a scale-down, unless removed."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from cluster.connection_manager import ADDRESSES
 from tests.support import members
 from tests.support.members import MemberNode
 from tests.support.polling import until
@@ -39,3 +40,25 @@ def test_a_replica_rejoins_and_follows_a_missed_key_rotation(tmp_path, expiry, v
         until(lambda: replica.healthy_among(2) and voter.healthy_among(2), "the replica rejoins")
         until(lambda: replica.state().get("role") == "replica", "it has caught up")
         until(lambda: registry(replica) == registry(voter), "the new signature")
+
+
+def test_a_replica_that_expired_long_ago_can_be_removed_permanently(tmp_path):
+    with ExitStack() as stack:
+        shared = {"CLUSTER_EXPECT": "1", "HEXHUB_REPLICA_EXPIRY": "1s", "HEXHUB_STALE_RIGHTS": "0"}
+        voters = members.start(tmp_path, 1, **shared)
+        (voter,) = voters
+        stack.callback(voter.kill)
+        voters.wait_until_healthy()
+        shared |= {key: voter.environment[key] for key in ("CLUSTERING_ENABLED", "CLUSTER_NODES")}
+        replica = MemberNode(tmp_path / "r0", "r0", shared | {"CLUSTER_ROLE": "replica"})
+        stack.callback(replica.kill)
+        until(lambda: replica.healthy_among(2) and voter.healthy_among(2), "the replica joins")
+        assert replica.stop() == 0
+        book = tmp_path / "hub1/data/cluster" / ADDRESSES
+        until(lambda: b"/r0" not in book.read_bytes(), "the leader forgets the replica")
+
+        assert voter.try_command("cluster", "remove", "r1").code == 3
+        assert voter.command("cluster", "remove", "r0") == "r0 is no longer a member"
+        replica.start()
+        until(lambda: replica.operator("GET", "/cluster")["removed"], "it learns of its removal")
+        assert len(voter.state()["members"]) == 1

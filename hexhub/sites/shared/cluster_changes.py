@@ -151,8 +151,8 @@ async def _apply(hub: Hub, change: MemberChange, references: References) -> Outc
 
 def _validate(hub: Hub, change: MemberChange, before: set[str], after: set[str]) -> None:
     node, name = hub.node, change.name
-    expired = node.expired_replicas() if change.removes else ()
-    if name not in (*(member.name for member in node.members()), *expired):
+    removable = node.removable_names() if change.removes else ()
+    if name not in (*(member.name for member in node.members()), *removable):
         raise NotFound(f"no cluster member named {name}")
     if change.action == "remove" and name == node.settings.name:
         raise StateConflict(f"{name} is this node: use hexhub cluster leave to remove it")
