@@ -62,8 +62,9 @@ class Configuration(msgspec.Struct, frozen=True):
 
     def to_stored(self) -> tuple[tuple[str, ...], NonVoters]:
         """Return the arguments of `from_stored`."""
-        rest = [tuple(sorted(ids)) for ids in (self.replicas, self.expired, self.removed)]
-        return tuple(sorted(self.voters)), NonVoters(*rest, self.forgotten)
+        sets = (self.voters, self.replicas, self.expired, self.removed)
+        voters, replicas, expired, removed = (tuple(sorted(ids)) for ids in sets)
+        return voters, NonVoters(replicas, expired, removed, self.forgotten)
 
     @property
     def members(self) -> frozenset[str]:

@@ -7,7 +7,6 @@ from contextlib import ExitStack
 
 import pytest
 
-from cluster.connection_manager import ADDRESSES
 from tests.support import members
 from tests.support.members import MemberNode
 from tests.support.polling import until
@@ -54,8 +53,9 @@ def test_a_replica_that_expired_long_ago_can_be_removed_permanently(tmp_path):
         stack.callback(replica.kill)
         until(lambda: replica.healthy_among(2) and voter.healthy_among(2), "the replica joins")
         assert replica.stop() == 0
-        book = tmp_path / "hub1/data/cluster" / ADDRESSES
-        until(lambda: b"/r0" not in book.read_bytes(), "the leader forgets the replica")
+        until(lambda: len(voter.state()["members"]) == 1, "the replica expires")
+        rotate = ("signing-key", "rotate", "--yes")  # lists the replicas that may serve stale reads
+        until(lambda: "r0" not in voter.command(*rotate).split(), "its stale reads end")
 
         assert voter.try_command("cluster", "remove", "r1").code == 3
         assert voter.command("cluster", "remove", "r0") == "r0 is no longer a member"
