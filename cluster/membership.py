@@ -111,6 +111,9 @@ class LocalNode(Protocol):
     def report_to(self, peer: Hello | None) -> bytes:
         """The application's report if `peer` belongs to another cluster; otherwise empty."""
 
+    def join_challenge(self) -> bytes:
+        """The application's value by which a new node checks that it can use this data."""
+
     @property
     def former_peers(self) -> dict[str, Address]:
         """The other members of the cluster that this node left, until it joins one."""
@@ -441,6 +444,7 @@ class Membership:
             node.rebuilding,
             {name: at for name, at in node.former_peers.items() if not _named(raft.members, name)},
             node.report_to(peer),
+            b"" if peer is None or peer.member in raft.members else node.join_challenge(),
         )
 
     def _promise(self, peer: Hello | None) -> Reply:

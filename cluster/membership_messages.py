@@ -26,6 +26,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
     `rebuilding`: the node has set its data aside or is about to, and then does not vote.
     `former_peers`: by name, the members of a cluster that the node left before it began this one.
     `report`: the result of `Node.report`, for a requester from another cluster.
+    `challenge`: the result of `Node.join_challenge`, for a requester that is not a member.
     """
 
     fresh: bool
@@ -38,6 +39,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
     rebuilding: bool = False
     former_peers: dict[str, Address] = {}
     report: bytes = b""
+    challenge: bytes = b""
 
 
 class Promise(msgspec.Struct, frozen=True, tag=True):

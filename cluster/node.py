@@ -92,6 +92,10 @@ class Node:
         """Set by the application to keep new nodes from joining here. Follows "NAME is"."""
         self.report: Callable[[], bytes] = bytes
         """Set by the application to describe itself to nodes of other clusters."""
+        self.join_challenge: Callable[[], bytes] = bytes
+        """Set by the application: a value that a joining node passes to its `check_challenge`."""
+        self.check_challenge: Callable[[bytes], str] = lambda challenge: ""
+        """Set by the application: why this node could not use that cluster's data, or empty."""
         self.reopen_requested = asyncio.Event()
         """Set when the application must close this node and open it again."""
         self.waits_for = ""
@@ -393,6 +397,8 @@ class Node:
             raise NotJoined(f"the target node is also named {hello.name}: names must differ")
         if peer_state.fresh:
             raise NotJoined(f"{hello.name} is not part of a cluster yet")
+        if peer_state.challenge and (reason := self.check_challenge(peer_state.challenge)):
+            raise NotJoined(f"cannot join {hello.name}: {reason}")
         replica = self.settings.replica if replica is None else replica
         book = await membership.fetch(address, self.settings.room, replica=replica)
         self._book.update(book | peer_state.members | {hello.member: address})
@@ -572,11 +578,11 @@ class Node:
         if name == self.settings.name:
             raise NotJoined(f"{name} is this node: use leave")
         membership = self._require_membership()
-        before = None if self._raft is None else self._raft.configuration
+        listed = {*self.expired_replicas(), *(member.name for member in self.members())}
+        is_forgotten = name in self.removable_names() - listed
         await membership.remove(name, voters=voters)
-        if before is not None and name in map(name_of, before.forgotten):
-            if name not in map(name_of, before.tracked):
-                await self._confirm_removal(name)
+        if is_forgotten:
+            await self._confirm_removal(name)
 
     async def _confirm_removal(self, name: str) -> None:
         """A leader that has no record of a forgotten replica reports success without a change."""
@@ -1058,6 +1064,9 @@ class _LocalNode:
     def report_to(self, peer: Hello | None) -> bytes:
         is_other = peer is not None and peer.cluster != self._node._hello().cluster
         return self._node.report() if is_other else b""
+
+    def join_challenge(self) -> bytes:
+        return self._node.join_challenge()
 
     @property
     def former_peers(self) -> dict[str, Address]:

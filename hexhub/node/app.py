@@ -328,6 +328,7 @@ async def _open_tables(
     """Open the database, catch up with the cluster, and load the registry signing key."""
     node = await _open_node(config, root, discovery)
     stack.push_async_callback(node.close)
+    keyring.require_same_secret_to_join(node, root)
     node.store.around = tracing.span
     node.store.revocation_rules = revocations.RULES
     node.store.on_revoked = lambda index: stale_permissions.record_lagging_members(

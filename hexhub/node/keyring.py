@@ -10,10 +10,10 @@ from pathlib import Path
 import structlog
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
-from cluster import Store
+from cluster import Node, Store
 from cluster.files import sync_directory
 from hexhub.config import Config
-from hexhub.domain.core import settings
+from hexhub.domain.core import encryption, settings
 from hexhub.domain.operations import signing_keys
 from hexhub.errors import CannotStart, Malformed
 from hexhub.formats import sealed, signing_key
@@ -61,6 +61,28 @@ def cluster_secret(config: Config, root: bytes) -> bytes:
     if config.cookie is not None:
         return config.cookie.reveal().encode()
     return sealed.derive_key(root, "cluster links")
+
+
+def require_same_secret_to_join(node: Node, root: bytes) -> None:
+    """Refuse a join with the right COOKIE but another root secret, which would add a dead voter.
+
+    The challenge is the stored, encrypted hashing key, because a member's own secret is outdated
+    between a rotation and its restart.
+    """
+
+    def read_challenge() -> bytes:
+        with node.store.view() as view:
+            return settings.get(view, settings.HASHING_KEY) or b""
+
+    def check_challenge(challenge: bytes) -> str:
+        if encryption.decrypt(root, settings.HASHING_KEY, challenge) is not None:
+            return ""
+        return (
+            "its cluster has another root secret. Set SECRET_KEY_BASE to the cluster's current "
+            "one, and start this node with an empty DATA_DIR"
+        )
+
+    node.join_challenge, node.check_challenge = read_challenge, check_challenge
 
 
 def _existing(path: Path) -> bytes:

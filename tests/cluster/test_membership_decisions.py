@@ -73,6 +73,7 @@ def node(raft, tmp_path):
         replica=False,
         join_refusal="",
         report_to=lambda peer: b"",
+        join_challenge=bytes,
         schema_number=2,
         entry_version=2,
         addresses={"1/b": ("b", 1)},
