@@ -54,7 +54,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "rules": ("rules",),
     "secret": ("secret",),
     "serve": ("serve",),
-    "service": ("service_install",),
+    "service": ("service_install", "service_rotation"),
     "signing-key": ("signing_key",),
     "sso": ("sso", "scim"),
     "storage": ("storage",),

@@ -110,6 +110,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "service install": (
         "--url https://hub.example.com --behind-proxy 127.0.0.1 --backup-dir /var/backups/hexhub",
     ),
+    "service rotate-secret": ("--yes", "--to-file /root/root-secret"),
     "signing-key rotate": ("--dry-run", "--to-file new-key.pem --yes"),
     "sso map": ("developers acme:write", "platform --admin"),
     "sso remove": ("developers acme:write",),

@@ -38,6 +38,7 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     Afterward, stop all nodes and start them with the new secret. Until then,
     they refuse SSO sign-ins, backups and new encrypted values.
     If the command is interrupted, run it again with the same file.
+    On a systemd node, `hexhub service rotate-secret` also performs the restart.
     """
     new = input_files.read_text(to_file).strip()
     if len(new) < 32:
@@ -78,7 +79,7 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
         warn("the hub already uses this secret, which is expected only if you repeat a rotation")
     text = f"{value['rewrapped']} secrets are encrypted with the new SECRET_KEY_BASE; restart every node"
     text += f" ({file} was updated)" if in_file else " with it"
-    text += _unreadable(value)
+    text += describe_unreadable(value)
     show(value | {"file": str(file) if in_file else None}, as_json, text)
     if value.get("signed_out") is False:
         raise Failed(
@@ -109,13 +110,16 @@ def repair(options: Options, from_file: Path | None, as_json: bool) -> None:
 def show_repair(value: dict[str, Any], as_json: bool) -> None:
     """Print the result of `secret repair`. Raises Failed if values remain unreadable."""
     show(
-        value, as_json, f"Re-encrypted {value['rewrapped']} value(s).{with_hub(_unreadable(value))}"
+        value,
+        as_json,
+        f"Re-encrypted {value['rewrapped']} value(s).{with_hub(describe_unreadable(value))}",
     )
     if value["unreadable"]:
         raise Failed("some values cannot be decrypted", 1)
 
 
-def _unreadable(value: dict[str, Any]) -> str:
+def describe_unreadable(value: dict[str, Any]) -> str:
+    """Return the lines that list the values that cannot be decrypted, if there are any."""
     if not value.get("unreadable"):
         return ""
     return (

@@ -30,7 +30,7 @@ START_TIMEOUT_S = 120
 
 @click.group("service", cls=CommandGroup)
 def service() -> None:
-    """Install the systemd service."""
+    """Install the systemd service and rotate its root secret."""
 
 
 @service.command("install")
@@ -58,11 +58,7 @@ def install(
     /usr/local/bin. Existing settings are not changed. Run it again after you change STORAGE_PATH or
     HEXHUB_BACKUP_DIR: it regenerates the unit and restarts the service. Requires root.
     """
-    if os.geteuid() != 0:
-        raise Failed("installing the service requires root: use sudo", 4)
-    if options.data_dir or options.config_file:
-        advice = f"omit them, and put the settings in {service_paths.SETTINGS}"
-        raise Failed(f"--data-dir and --config do not apply to the service: {advice}", 2)
+    require_root(options, "installing the service")
     given = {"url": url, "behind_proxy": behind_proxy, "backup_dir": backup_dir}
     settings = {name: text for name, text in given.items() if text}
     program = generated.find_program()
@@ -85,16 +81,25 @@ def install(
     if problems := list(node_files.find_inaccessible(installed.local)):
         lines = "".join(f"\n  {problem}: run `{fix}`" for problem, fix in problems)
         raise Failed(f"correct these permissions, then repeat this command:{lines}")
-    _run("systemctl", "daemon-reload")
-    _run("systemctl", "enable", "hexhub")
+    run_program("systemctl", "daemon-reload")
+    run_program("systemctl", "enable", "hexhub")
     if not no_start:
-        _run("systemctl", "restart", "hexhub")
+        run_program("systemctl", "restart", "hexhub")
         # `installed` describes the previous process, which may have listened on another port.
         _wait_until_started(replace(installed))
     files = [str(file) for file in config.files]
     value = {"unit": str(service_paths.UNIT), "files": files, "started": not no_start}
     text = f"Installed {value['unit']}." + ("" if no_start else " The service is running.")
     show(value, as_json, f"{text}\nStore a copy of these files elsewhere: {', '.join(files)}")
+
+
+def require_root(options: Options, action: str) -> None:
+    """Raise Failed unless root runs the command, without options that select another node."""
+    if os.geteuid() != 0:
+        raise Failed(f"{action} requires root: use sudo", 4)
+    if options.data_dir or options.config_file:
+        advice = f"omit them, and put the settings in {service_paths.SETTINGS}"
+        raise Failed(f"--data-dir and --config do not apply to the service: {advice}", 2)
 
 
 def _check_settings(settings: dict[str, str]) -> None:
@@ -133,7 +138,7 @@ def _create_user() -> node_files.Account:
     if node_files.find_account(name) is None:
         SYSUSERS.parent.mkdir(exist_ok=True)
         SYSUSERS.write_text(generated.sysusers_entry() + "\n")
-        _run("systemd-sysusers", str(SYSUSERS))
+        run_program("systemd-sysusers", str(SYSUSERS))
     account = node_files.find_account(name)
     if account is None:
         raise Failed(f"the unit's user {name} does not exist: create it with useradd --system")
@@ -183,12 +188,14 @@ def _custom_lines(existing: str, new: str) -> set[str]:
     return {line for line in lines if line.strip() and not line.startswith("#")}
 
 
-def _run(*command: str) -> None:
+def run_program(*command: str) -> str:
+    """Run one of systemd's programs and return its output. Raises Failed."""
     if shutil.which(command[0]) is None:
         raise Failed(f"{command[0]} is not installed: this command requires systemd")
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise Failed(f"`{' '.join(command)}` failed: {done.stderr.strip()}")
+    return done.stdout
 
 
 def _wait_until_started(options: Options) -> None:

@@ -32,6 +32,7 @@ LOCAL_ONLY = {
     "secret rotate": _DATA,
     "serve": _DATA,
     "service install": "installs a service on this machine",
+    "service rotate-secret": "restarts the service on this machine",
     "storage migrate": _DATA,
 }
 """Commands that refuse `--hub`, with the reason."""

@@ -1,7 +1,7 @@
-"""The manual's root secret rotations survive a failure of any command, and can be repeated.
+"""The Kubernetes page's root secret rotation survives a failure of any command, and can be repeated.
 
-The blocks run without `set -e`, as when they are pasted into a terminal. Shell functions stand in
-for the programs. test_kubernetes_page.py and test_production_pages.py run the real ones.
+The block runs without `set -e`, as when it is pasted into a terminal. Shell functions stand in
+for the programs. test_kubernetes_page.py runs the real ones.
 """
 
 from __future__ import annotations
@@ -28,7 +28,6 @@ step() {
   [ "$FAILURE" != "after $1" ]
 }
 rotate() { new=$(cat); { cmp -s running data || [ "$new" = "$(cat data)" ]; } && echo "$new" > data; }
-ready() { cmp -s running data; }
 store() { cat > hub/secret; }
 restart() { cp hub/secret running; cmp -s running data || touch outage; }
 kubectl() {
@@ -39,16 +38,7 @@ kubectl() {
     delete) step restart ;;
   esac
 }
-hexhub() {
-  case $1 in
-    secret) step rotate < "$4" && step store < "$4" ;;
-    health) step ready ;;
-  esac
-}
-systemctl() { [ "$1" != start ] || step restart; }
 """
-PAGES = {"kubernetes.md": 1, "secret-rotation.md": 0}
-"""The position of the block in each page's section."""
 FAILURES = [
     f"{when} {step}" for step in ("rotate", "store", "restart") for when in ("before", "after")
 ]
@@ -70,21 +60,19 @@ class Terminal:
         return (self.folder / name).read_text()
 
     def saved_secrets(self):
-        files = [*self.folder.glob("etc/*"), *self.folder.glob("root-secret/*")]
+        files = list(self.folder.glob("root-secret/*"))
         assert not [file for file in files if file.stat().st_mode & 0o077]
         return {file.read_text() for file in files}
 
 
-@pytest.fixture(params=PAGES)
-def terminal(request, tmp_path):
+@pytest.fixture
+def terminal(tmp_path):
     require("openssl")
-    for folder in ("etc", "hub"):
-        (tmp_path / folder).mkdir()
+    (tmp_path / "hub").mkdir()
     for name in ("data", "running", "hub/secret"):
         (tmp_path / name).write_text(OLD)
-    blocks = manual.blocks(f"operations/{request.param}", "Rotate the root secret")
-    block = blocks[PAGES[request.param]]
-    return Terminal(tmp_path, block.replace("/etc/hexhub", "etc").replace("/var/lib/hexhub", "hub"))
+    blocks = manual.blocks("operations/kubernetes.md", "Rotate the root secret")
+    return Terminal(tmp_path, blocks[1])
 
 
 @pytest.mark.parametrize("failure", FAILURES)
@@ -94,13 +82,6 @@ def test_repeating_the_block_completes_a_failed_rotation(terminal, failure):
     assert terminal.paste() == 0
     assert terminal.read("running") == terminal.read("data") != OLD
     assert terminal.saved_secrets() - {OLD} == {terminal.read("data")}
-
-
-@pytest.mark.parametrize("terminal", ["secret-rotation.md"], indirect=True)
-def test_the_secret_stays_pending_until_the_node_is_ready(terminal):
-    """`systemctl start` succeeds even if the node then exits."""
-    assert terminal.paste("before ready") != 0
-    assert terminal.read("etc/pending-secret") == terminal.read("data")
 
 
 def test_the_next_rotation_uses_another_secret(terminal):

@@ -117,13 +117,32 @@ def test_production_page(hub):
 
 def test_rotation_page(hub):
     previous = hub.run("cat /var/lib/hexhub/secret").stdout
-    printed = "".join(hub.run(block).text for block in whole_page("secret-rotation.md"))
+    rotate, *_, repair = whole_page("secret-rotation.md")
+    printed = hub.run(rotate).text + hub.run(repair).text
     secret = hub.run("cat /var/lib/hexhub/secret").stdout
     assert secret == hub.run("cat /etc/hexhub/new-secret").stdout
     assert previous == hub.run("cat /etc/hexhub/previous-secret").stdout != secret
     assert secret.strip() not in printed + hub.run("cat /run/units/hexhub.log").stdout
     assert_serves(hub, hub.key)
     assert_private_files(hub)
+
+
+def test_rotation_resumes_on_a_stopped_service_whose_secret_root_owns(hub):
+    rotate, generate, *_ = whole_page("secret-rotation.md")
+    hub.run(
+        "install -g hexhub -m 640 /var/lib/hexhub/secret /etc/hexhub/secret\n"
+        "echo SECRET_KEY_BASE_FILE=/etc/hexhub/secret >> /etc/hexhub/hexhub.env\n"
+        f"systemctl stop hexhub\n{generate}mv /root/root-secret /etc/hexhub/pending-secret"
+    )
+    pending = hub.run("cat /etc/hexhub/pending-secret").stdout
+    hub.run(rotate)
+    assert hub.run("cat /etc/hexhub/secret").stdout == pending
+    assert hub.run("stat -c '%U %G %a' /etc/hexhub/secret").stdout == "root hexhub 640\n"
+    assert_serves(hub, hub.key)
+    hub.run(
+        "cat /etc/hexhub/secret > /var/lib/hexhub/secret; rm /etc/hexhub/secret\n"
+        "sed -i /^SECRET_KEY_BASE_FILE=/d /etc/hexhub/hexhub.env"
+    )
 
 
 def test_backup_page(hub):

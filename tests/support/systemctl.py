@@ -76,9 +76,12 @@ def running(name):
     )
 
 
-def main(verb, name=""):
+def main(verb, name="", *options):
     RUN.mkdir(exist_ok=True)
-    assert verb in ("daemon-reload", "enable", "reload", "restart", "start", "stop"), verb
+    assert verb in ("daemon-reload", "enable", "reload", "restart", "show", "start", "stop"), verb
+    if verb == "show":
+        assert options == ("--property=MainPID", "--value"), options
+        print(running(name))
     if verb == "enable":
         assert read_unit(name)["WantedBy"]
     if verb == "reload":
