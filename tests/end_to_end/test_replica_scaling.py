@@ -60,5 +60,5 @@ def test_a_replica_that_expired_long_ago_can_be_removed_permanently(tmp_path):
         assert voter.try_command("cluster", "remove", "r1").code == 3
         assert voter.command("cluster", "remove", "r0") == "r0 is no longer a member"
         replica.start()
-        until(lambda: replica.operator("GET", "/cluster")["removed"], "it learns of its removal")
+        until(lambda: "r0 was removed" in replica.log_text(), replica.log_text)
         assert len(voter.state()["members"]) == 1

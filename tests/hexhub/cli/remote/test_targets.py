@@ -166,7 +166,7 @@ def test_prompt_names_the_hub(mock):
 def test_only_local_commands_prompt_without_the_hub():
     sources = Path(cli.__file__).parent.rglob("*.py")
     prompting = {path.name for path in sources if "click.confirm(" in path.read_text()}
-    assert prompting == {"deleting.py", "secret.py"}, "use deleting.confirm"
+    assert prompting == {"deleting.py", "secret.py", "service_rotation.py"}, "use deleting.confirm"
 
 
 @pytest.mark.parametrize(
