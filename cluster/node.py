@@ -36,6 +36,7 @@ from cluster.errors import (
     LinkRefused,
     NoLeader,
     NotJoined,
+    OutcomeUnknown,
 )
 from cluster.files import free_bytes, is_read_only, used_bytes
 from cluster.forming import join_or_form, load_former_peers, save_former_peers
@@ -91,6 +92,10 @@ class Node:
         """Set by the application to keep new nodes from joining here. Follows "NAME is"."""
         self.report: Callable[[], bytes] = bytes
         """Set by the application to describe itself to nodes of other clusters."""
+        self.join_challenge: Callable[[], bytes] = bytes
+        """Set by the application: a value that a joining node passes to its `check_challenge`."""
+        self.check_challenge: Callable[[bytes], str] = lambda challenge: ""
+        """Set by the application: why this node could not use that cluster's data, or empty."""
         self.reopen_requested = asyncio.Event()
         """Set when the application must close this node and open it again."""
         self.waits_for = ""
@@ -342,6 +347,11 @@ class Node:
         expired = () if self._raft is None else self._raft.configuration.expired
         return tuple(sorted({name_of(member) for member in expired}))
 
+    def removable_names(self) -> frozenset[str]:
+        """The names that `remove` acts on: those of members, and of replicas that may rejoin."""
+        ids = () if self._raft is None else self._raft.configuration.removable
+        return frozenset(map(name_of, ids))
+
     @property
     def voter_ids(self) -> frozenset[str]:
         """The voters' IDs. Pass them as `voters` to have a change rejected once they differ."""
@@ -387,6 +397,8 @@ class Node:
             raise NotJoined(f"the target node is also named {hello.name}: names must differ")
         if peer_state.fresh:
             raise NotJoined(f"{hello.name} is not part of a cluster yet")
+        if peer_state.challenge and (reason := self.check_challenge(peer_state.challenge)):
+            raise NotJoined(f"cannot join {hello.name}: {reason}")
         replica = self.settings.replica if replica is None else replica
         book = await membership.fetch(address, self.settings.room, replica=replica)
         self._book.update(book | peer_state.members | {hello.member: address})
@@ -570,7 +582,24 @@ class Node:
         """
         if name == self.settings.name:
             raise NotJoined(f"{name} is this node: use leave")
-        await self._require_membership().remove(name, voters=voters)
+        membership = self._require_membership()
+        listed = {*self.expired_replicas(), *(member.name for member in self.members())}
+        is_forgotten = name in self.removable_names() - listed
+        await membership.remove(name, voters=voters)
+        if is_forgotten:
+            await self._confirm_removal(name)
+
+    async def _confirm_removal(self, name: str) -> None:
+        """A leader that has no record of a forgotten replica reports success without a change."""
+        try:
+            await self.store.barrier()
+        except NoLeader as error:
+            raise OutcomeUnknown(f"the leader did not confirm the change: {error}") from error
+        if name in map(name_of, self.raft.configuration.forgotten):
+            raise NotJoined(
+                f"the leader has no record of {name}, which expired while that member ran an "
+                f"older version: transfer leadership to {self.settings.name}, and try again"
+            )
 
     async def transfer(self, name: str | None = None) -> None:
         """Transfer leadership to `name`, or to the most up-to-date other member.
@@ -1040,6 +1069,9 @@ class _LocalNode:
     def report_to(self, peer: Hello | None) -> bytes:
         is_other = peer is not None and peer.cluster != self._node._hello().cluster
         return self._node.report() if is_other else b""
+
+    def join_challenge(self) -> bytes:
+        return self._node.join_challenge()
 
     @property
     def former_peers(self) -> dict[str, Address]:
