@@ -217,7 +217,7 @@ class Tables(ScimStorage):
     def change_members(self, group: str, add: Collection[str], remove: Collection[str]) -> None:
         """Add and remove group members."""
         row = self._do(self._read(scim.find_group, group))
-        self._change_members(row, add, "add")
+        self._change_members(row, add if remove else self._existing(add), "add")
         self._change_members(row, remove, "remove")
 
     def _change_members(
@@ -267,10 +267,17 @@ class Tables(ScimStorage):
         return self._do(self._store.revoke(work, *args, **kwargs))
 
     def _known(self, group: Group) -> dict[str, None]:
-        """Return the group's member IDs. An unknown one must not block the other changes."""
-        batches = _batches(resources.members_of(group))
-        found = (self._do(self._read(scim.existing_users, some)) for some in batches)
-        return {id: None for some in found for id in some}
+        """Return the IDs of the group's members that exist."""
+        return self._existing(resources.members_of(group))
+
+    def _existing(self, ids: Collection[str]) -> dict[str, None]:
+        """An unknown ID must not block other changes, but a request without effect must fail."""
+        found = (self._do(self._read(scim.existing_users, some)) for some in _batches(ids))
+        existing = {id: None for some in found for id in some}
+        if ids and not existing:
+            unknown = Invalid({"members": f"there is no user {next(iter(ids))}"})
+            raise InvalidValueException(detail=str(unknown))
+        return existing
 
 
 def _look_up(view: View, record: type[Row], index: str, value: str) -> Sequence[Row]:
