@@ -10,18 +10,29 @@ import socket
 # that nothing slips in between asking and listening. Test processes that run side by side start
 # far from one another.
 _LOWEST, _HIGHEST = 10_000, 32_000
-# Each pytest worker has its own part, so that it cannot take the port of another's stopped node.
-_WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-_SPAN = (_HIGHEST - _LOWEST) // _WORKERS
-_FIRST = _LOWEST + int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:]) % _WORKERS * _SPAN
 _next = itertools.count(os.getpid() * 211)
+_ports: list[int] = []
+
+
+def use_part(number: int, count: int) -> None:
+    """Limit this process to one of `count` disjoint ranges of ports."""
+    span = (_HIGHEST - _LOWEST) // count
+    first = _LOWEST + number % count * span
+    _ports[:] = range(first, first + span)
+
+
+# Each pytest worker has its own part, so that it cannot take the port of another's stopped node.
+use_part(
+    int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:]),
+    int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")),
+)
 
 
 def free_ports(count: int) -> list[int]:
     """Ports of the loopback that nobody listens on, all different."""
     found: list[int] = []
     while len(found) < count:
-        port = _FIRST + next(_next) % _SPAN
+        port = _ports[next(_next) % len(_ports)]
         with socket.socket() as probe:
             try:
                 probe.bind(("127.0.0.1", port))

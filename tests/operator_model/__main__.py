@@ -1,14 +1,29 @@
 """Runs the seeds FIRST to END - 1: `python -m tests.operator_model FIRST END [PROCESSES]`."""
 
 import multiprocessing
+import shutil
 import sys
 from collections import Counter
 
+from tests import ports
 from tests.operator_model import scenario
 
 
+def _take_ports(parts, count):
+    """A stopped node's fixed ports look free, so each process needs its own range."""
+    ports.use_part(parts.get(), count)
+
+
 def main(first, end, processes=1):
-    with multiprocessing.get_context("spawn").Pool(processes) as pool:
+    if missing := [each for each in ("nginx", "minio") if not shutil.which(each)]:
+        sys.exit(
+            f"{' and '.join(missing)} not found in PATH (see ./scripts/test.sh --release --install)"
+        )
+    context = multiprocessing.get_context("spawn")
+    parts = context.SimpleQueue()
+    for part in range(processes):
+        parts.put(part)
+    with context.Pool(processes, _take_ports, (parts, processes)) as pool:
         results = pool.map(scenario.run_and_report, range(first, end), chunksize=1)
     print(dict(Counter(step for steps in results for step in steps or ())))
     print(f"{len(results) - results.count(None)} passed, {results.count(None)} failed")

@@ -26,7 +26,7 @@ def _copy(source, target):
     shutil.copytree(source, target, ignore=shutil.ignore_patterns("*.sock"))
 
 
-def _all_running(site):
+def all_running(site):
     return len(site.live()) == len(site.members)
 
 
@@ -65,6 +65,24 @@ def back_up(site, random):
     site.backed_up = before
 
 
+def take_over(site, node):
+    """Take over a backup directory that is not this hub's. Backups must resume automatically."""
+    before, cluster = site.ledger.copy(), node.cluster_id()
+    earlier = site.history.created_by(cluster)
+    site.history.owners.add(cluster)
+    succeed(node, *TAKE_OVER)
+    until(lambda: site.history.created_by(cluster) - earlier, "backups resume", PATIENCE_S)
+    site.backed_up = before
+
+
+def use_carelessly(copy):
+    """Run the commands that would delete production's objects and backups."""
+    copy.try_command("package", "remove", f"{ORGANIZATION}/pkg1", "--reason=test", "--yes")
+    with suppress(OSError):
+        _sweep(copy, 0)
+    _back_up_twice(copy)
+
+
 def _back_up_twice(node):
     """Try to create enough backups to displace all the retained ones."""
     if node.try_command("backup", "run").code == 0:
@@ -75,8 +93,7 @@ def _back_up_twice(node):
 def clone(site, random):
     """Start a copy of a running voter's volume with production's settings, and use it carelessly."""
     source = random.choice(site.live(site.voters))
-    copy = site.start_machine("staging")
-    copy.erase()
+    copy = site.add_machine("staging")
     source.process.send_signal(signal.SIGSTOP)
     try:
         _copy(source.data, copy.data)
@@ -87,17 +104,14 @@ def clone(site, random):
     with suppress(AssertionError):  # it may refuse to start
         copy.start()
     if copy.runs:
-        copy.try_command("package", "remove", f"{ORGANIZATION}/pkg1", "--reason=test", "--yes")
-        with suppress(OSError):
-            _sweep(copy, 0)
-        _back_up_twice(copy)
+        use_carelessly(copy)
     copy.erase()
     succeed(source, *TAKE_OVER)  # the copy may have registered as a second writer
 
 
 def roll_back_follower(site, random):
     """Return one of three voters to an earlier volume snapshot. No write may be lost."""
-    if len(site.voters) < 3 or not _all_running(site):
+    if len(site.voters) < 3 or not all_running(site):
         return False
     member = random.choice(site.voters)
     succeed(member, "cluster", "status", "--wait")
@@ -110,7 +124,7 @@ def roll_back_follower(site, random):
 
 def roll_back(site, random):
     """Return all voters to an earlier volume snapshot, while the replicas keep running."""
-    if not _all_running(site):
+    if not all_running(site):
         return False
     with site.publisher.paused():
         _while_stopped(site.voters, _take_snapshot)
@@ -122,8 +136,7 @@ def roll_back(site, random):
         site.ledger = at_snapshot
     site.wait_until_ready()
     revoke(site, random)
-    succeed(site.voters[0], *TAKE_OVER)
-    return back_up(site, random)
+    return take_over(site, site.voters[0])
 
 
 def _while_stopped(nodes, action):
@@ -161,17 +174,17 @@ def restore(site, random):
         first.start()
         _back_up_twice(first)
         first.erase()
-    first.command("backup", "restore", str(site.backups), "--passphrase-file", str(site.passphrase))
+    first.command("backup", "restore", str(site.backups), *site.passphrase_option)
     first.start()
     site.voters.append(first)
     for _ in range(count - 1):
         add_member(site, first, replica=False)
-    succeed(first, *TAKE_OVER)
+    take_over(site, first)
 
 
 def migrate(site, random):
     """Move the objects between the disks and the bucket, by the manual's procedure."""
-    if not site.bucket or not _all_running(site):
+    if not site.bucket or not all_running(site):
         return False
     target = "s3" if site.settings["STORAGE_TYPE"] == "local" else "local"
     succeed(random.choice(site.voters), "storage", "migration", "start", "--to", target, *TIMEOUT)

@@ -34,7 +34,7 @@ class Ledger:
 
 
 class Publisher:
-    """Publishes through random members in the background, and records each success."""
+    """Publishes through nginx and random members in the background, and records each success."""
 
     def __init__(self, site):
         self._site = site
@@ -43,7 +43,7 @@ class Publisher:
         self._running = threading.RLock()
         self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._run)
-        self.internal_errors = []
+        self.errors = []
 
     def publish(self, node):
         """Try to publish a new package. Returns its name if the node acknowledged it."""
@@ -53,8 +53,8 @@ class Publisher:
             response = node.publish(content, self._site.key, ORGANIZATION)
         except UNREACHABLE:
             return None
-        if response.status == 500:
-            self.internal_errors.append(f"{node.name}: {name}")
+        if response.status in (401, 403, 404, 500):  # another hub would not know the key
+            self.errors.append(f"{node.name} returned {response.status} for {name}")
         if response.status != 201:
             return None
         self._site.ledger.releases[name] = checksum(content)
@@ -77,4 +77,6 @@ class Publisher:
         while not self._stopped.wait(PAUSE_S):
             with self._running:
                 if nodes := self._site.live():
-                    self.publish(self._random.choice(nodes))
+                    self.publish(
+                        self._random.choice([self._site.front, self._random.choice(nodes)])
+                    )

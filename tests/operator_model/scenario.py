@@ -7,8 +7,15 @@ import traceback
 from pathlib import Path
 from random import Random
 
-from tests.operator_model import data_steps, membership_steps
+from tests.operator_model import (
+    data_steps,
+    drill_steps,
+    membership_steps,
+    recovery_steps,
+    replacement_steps,
+)
 from tests.operator_model.site import Site
+from tests.programs import require
 
 STEPS = 10
 WEIGHTS = {
@@ -31,17 +38,32 @@ WEIGHTS = {
     data_steps.roll_back: 2,
     data_steps.restore: 2,
     data_steps.migrate: 8,
+    replacement_steps.replace_dead: 3,
+    replacement_steps.replace_dead_by_command: 3,
+    recovery_steps.restore_intact: 3,
+    recovery_steps.recover: 3,
+    drill_steps.drill_untouched: 1,
+    drill_steps.drill_carelessly: 1,
+    drill_steps.drill_with_takeover: 1,
 }
 
 
-def run(seed, folder):
-    """Run a seed, and return the names of its steps. The seed determines the steps, not the timing."""
+def run(seed, folder, opening=()):
+    """Run a seed, and return the names of its steps. The seed determines the steps, not the timing.
+
+    The steps in `opening` run first, on three voters.
+    """
+    require("nginx")
     random, steps = Random(seed), []
     site = Site(folder, with_bucket=seed % 4 == 0)  # S3 doubles the cost of a seed
     try:
         site.open()
-        for _ in range(random.choice([0, 2, 2])):
+        for _ in range(2 if opening else random.choice([0, 2, 2])):
             membership_steps.join(site, random)
+        for step in opening:
+            steps.append(step.__name__)
+            assert step(site, random) is not False, "the step does not apply"
+            site.check()
         while len(steps) < STEPS:
             (step,) = random.choices(list(WEIGHTS), list(WEIGHTS.values()))
             steps.append(step.__name__)

@@ -1,9 +1,12 @@
 """The machines of one hub, the membership that the operator expects, and the invariants."""
 
 import shutil
+from contextlib import ExitStack
 from pathlib import Path
 
 from tests.end_to_end.minio import Minio
+from tests.operator_model import front
+from tests.operator_model.backup_history import KEEP, BackupHistory
 from tests.operator_model.ledger import (
     ORGANIZATION,
     UNREACHABLE,
@@ -28,6 +31,29 @@ class Machine(MemberNode):
     show_seconds = 0.0
     prepare = "tests.operator_model.slow_transfer"
     program = ("-c", f"import {prepare} as m, hexhub.cli as c; m.install(); c.main()")
+
+    process = None
+
+    def __init__(self, folder, name, settings):
+        """Configure the node without starting it. A setting of None is omitted."""
+        self._is_configured = False
+        super().__init__(folder, name, {k: v for k, v in settings.items() if v is not None})
+        self._is_configured = True
+
+    def _start(self):
+        if self._is_configured:
+            super()._start()
+
+    def kill(self):
+        if self.process:
+            super().kill()
+
+    @property
+    def runs(self):
+        return self.process is not None and super().runs
+
+    def cluster_id(self):
+        return self.operator("GET", "/cluster")["cluster"]
 
     @property
     def data(self):
@@ -58,18 +84,25 @@ class Site:
         self.backups, self.passphrase = folder / "backups", folder / "passphrase"
         self.backups.mkdir()
         self.passphrase.write_text("correct horse battery\n")
+        self.passphrase_option = ("--passphrase-file", str(self.passphrase))
+        self.history = BackupHistory(self.backups)
+        self._stack = ExitStack()
         self.bucket = Minio(folder / "minio") if with_bucket else None
         if self.bucket:
             self.bucket.start()
+        self._cluster_ports = dict(zip(NAMES, free_ports(len(NAMES)), strict=True))
+        self._http_ports = dict(zip(NAMES, free_ports(len(NAMES)), strict=True))
+        listed = [f"{name}@127.0.0.1:{port}" for name, port in self._cluster_ports.items()]
         self.settings = (self.bucket.settings if self.bucket else {}) | {
             "STORAGE_TYPE": "local",
             "HEXHUB_README_PICTURES": "false",
+            "BEHIND_PROXY": "127.0.0.1",
+            "CLUSTER_NODES": ",".join(listed),  # the manual requires it behind a load balancer
             "RATE_LIMITS": "false",
             "HEXHUB_BACKUP_DIR": str(self.backups),
-            "HEXHUB_BACKUP_KEEP": "2",
+            "HEXHUB_BACKUP_KEEP": str(KEEP),
             "HEXHUB_BACKUP_PASSPHRASE_FILE": str(self.passphrase),
         }
-        self._ports = dict(zip(NAMES, free_ports(len(NAMES)), strict=True))
         self.machines = []
         """Every node that was ever started."""
         self.voters, self.replicas, self.departed = [], [], []
@@ -79,7 +112,7 @@ class Site:
         self.publisher = Publisher(self)
 
     def open(self):
-        """Start a single node that has some history."""
+        """Start a single node that has some history, and nginx for the addresses of all names."""
         first = self.start_machine()
         self.voters.append(first)
         first.create_user(USER)
@@ -87,21 +120,34 @@ class Site:
         self.key = first.create_key(USER, "api", "repositories")
         for _ in range(INITIAL_RELEASES):
             assert self.publisher.publish(first)
+        self.public_key = first.request("GET", "/public_key", key=self.key).body
+        self.history.owners.add(first.cluster_id())
+        self.front = self._stack.enter_context(
+            front.running(first, self._http_ports.values(), self.folder / "nginx")
+        )
         self.publisher.start()
 
     def close(self):
         for machine in self.machines:
             machine.kill()
         self.publisher.stop()
+        self._stack.close()
         if self.bucket:
             self.bucket.stop()
 
     def start_machine(self, name=None, **settings):
         """Start an empty node, by default under the first unused name."""
-        name = name or self.unused_names()[0]
+        machine = self.add_machine(name or self.unused_names()[0], **settings)
+        machine.start()
+        return machine
+
+    def add_machine(self, name, **settings):
+        """Configure a node. Each name in `NAMES` has a fixed address behind nginx."""
         folder = self.folder / f"{len(self.machines)}-{name}"
-        port = {"CLUSTER_PORT": str(self._ports[name])} if name in self._ports else {}
-        self.machines.append(Machine(folder, name, self.settings | port | settings))
+        if name in NAMES:
+            settings["PORT"] = str(self._http_ports[name])
+            settings["CLUSTER_PORT"] = str(self._cluster_ports[name])
+        self.machines.append(Machine(folder, name, self.settings | settings))
         return self.machines[-1]
 
     def unused_names(self):
@@ -150,11 +196,31 @@ class Site:
             holders = [each for each in self.live(self.voters) if each.stores(digest)] or nodes
             for node in nodes if everywhere else [holders[number % len(holders)]]:
                 self._check_download(node, name, digest)
-        name = until(lambda: self.publisher.publish(nodes[0]), "a publish succeeds", PATIENCE_S)
-        for node in nodes:
-            self._check_download(node, name, self.ledger.releases[name])
+        releases = self.publish_everywhere()
+        self.check_front(releases)
+        if everywhere:
+            for name, digest in releases.items():
+                assert checksum(self.front.read(tarball_path(name), self.key)) == digest
+        if self.settings["STORAGE_TYPE"] == "s3":
+            stored = {each.hex() for each in self.bucket.checksums()}
+            lost = [name for name, digest in releases.items() if digest not in stored]
+            assert not lost, f"the bucket has lost {lost}"
+        self.history.check()
         self._check_revocations()
-        assert self.publisher.internal_errors == []
+        assert self.publisher.errors == []
+
+    def publish_everywhere(self):
+        """Publish through nginx, and download from every member. Returns the releases up to it."""
+        releases = self.ledger.copy().releases
+        name = until(lambda: self.publisher.publish(self.front), "a publish succeeds", PATIENCE_S)
+        releases[name] = self.ledger.releases[name]
+        for node in self.live():
+            self._check_download(node, name, releases[name])
+        return releases
+
+    def check_front(self, releases):
+        """Assert that clients reach only this hub. Every member must have applied `releases`."""
+        self.front.check(self.key, self.public_key, releases)
 
     def _check_download(self, node, name, digest):
         def download():

@@ -3,8 +3,19 @@
 import pytest
 
 from tests.operator_model import scenario
+from tests.operator_model.data_steps import migrate
+from tests.operator_model.drill_steps import drill_carelessly, drill_untouched, drill_with_takeover
+from tests.operator_model.recovery_steps import recover, restore_intact
+from tests.operator_model.replacement_steps import replace_dead, replace_dead_by_command
+
+OPENINGS = {
+    0: (migrate, drill_untouched, drill_carelessly),  # this seed has a bucket
+    1: (replace_dead, restore_intact),
+    2: (replace_dead_by_command, recover, drill_with_takeover),
+}
+"""The steps that can put two hubs behind one URL, which three random sequences would miss."""
 
 
-@pytest.mark.parametrize("seed", [0, 1, 2])
+@pytest.mark.parametrize("seed", OPENINGS)
 def test_no_sequence_of_commands_loses_a_write(seed, tmp_path):
-    assert len(scenario.run(seed, tmp_path)) == scenario.STEPS
+    assert len(scenario.run(seed, tmp_path, OPENINGS[seed])) == scenario.STEPS
