@@ -9,6 +9,7 @@ class BackupHistory:
     def __init__(self, folder):
         self._folder = folder
         self._seen = set()
+        self._oldest_protected = ""
         self.owners = set()
         """The IDs of the clusters that have owned the directory."""
 
@@ -36,9 +37,10 @@ class BackupHistory:
         for name in set(names) - self._seen:
             assert self.cluster_of(name) in {*self.owners, None}, f"another hub created {name}"
         self._seen.update(names)
-        lost = set(sorted(self._seen)[-KEEP:]) - set(names)
+        protected = {each for each in sorted(self._seen)[-KEEP:] if each >= self._oldest_protected}
+        lost = protected - set(names)
         assert not lost, f"the retention policy should have retained {sorted(lost)}"
 
-    def reset(self):
-        """Accept the current files, after a takeover that permits another hub to expire backups."""
-        self._seen = set(self.names())
+    def release_older(self):
+        """Let all but the newest backup expire: competing owners each prefer their own files."""
+        self._oldest_protected = self.names()[-1]

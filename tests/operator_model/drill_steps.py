@@ -66,8 +66,8 @@ def drill_with_takeover(site, random):
         site.history.owners.add(drill.cluster_id())
         succeed(drill, *TAKE_OVER)
         until(lambda: site.history.created_by(drill.cluster_id()), "a backup", PATIENCE_S)
-        site.history.reset()
+        site.history.release_older()
         assert {each.state()["state"] for each in site.live()} == {"active"}
     take_over(site, random.choice(site.live(site.voters)))
-    site.history.reset()
+    site.history.release_older()
     _assert_owner(site)
