@@ -9,6 +9,7 @@ import signal
 import time
 from contextlib import suppress
 
+from hexhub.backup.schedule import Schedule
 from hexhub.local import control_socket
 from tests.operator_model.ledger import ORGANIZATION, tarball_path
 from tests.operator_model.membership_steps import add_member, delete_departed, succeed
@@ -17,6 +18,8 @@ from tests.support.polling import until
 
 UPLOAD_S_MAX = 20
 """No publish takes this long, so a sweep with this age limit spares uploads in progress."""
+RESUME_S = Schedule.check_interval_s + PATIENCE_S
+"""The voter that creates backups may notice another voter's takeover only at its next check."""
 TAKE_OVER = ("takeover", "--yes")
 TIMEOUT = ("--timeout", "50")
 _numbers = itertools.count()
@@ -71,7 +74,7 @@ def take_over(site, node):
     earlier = site.history.created_by(cluster)
     site.history.owners.add(cluster)
     succeed(node, *TAKE_OVER)
-    until(lambda: site.history.created_by(cluster) - earlier, "backups resume", PATIENCE_S)
+    until(lambda: site.history.created_by(cluster) - earlier, "backups resume", RESUME_S)
     site.backed_up = before
 
 

@@ -63,9 +63,10 @@ def drill_with_takeover(site, random):
     which may expire production's.
     """
     with _drill(site, random) as drill:
-        site.history.owners.add(drill.cluster_id())
+        cluster = drill.cluster_id()
+        site.history.owners.add(cluster)
         succeed(drill, *TAKE_OVER)
-        until(lambda: site.history.created_by(drill.cluster_id()), "a backup", PATIENCE_S)
+        until(lambda: site.history.created_by(cluster), "a backup", PATIENCE_S)
         site.history.release_older()
         assert {each.state()["state"] for each in site.live()} == {"active"}
     take_over(site, random.choice(site.live(site.voters)))
