@@ -122,6 +122,8 @@ class Site:
             assert self.publisher.publish(first)
         self.public_key = first.request("GET", "/public_key", key=self.key).body
         self.history.owners.add(first.cluster_id())
+        until(self.history.names, "the first scheduled backup", PATIENCE_S)
+        self.history.check()
         self.front = self._stack.enter_context(
             front.running(first, self._http_ports.values(), self.folder / "nginx")
         )
