@@ -1,6 +1,7 @@
 """The machines of one hub, the membership that the operator expects, and the invariants."""
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -22,6 +23,8 @@ from tests.support.polling import until
 PATIENCE_S = 60.0
 NAMES = [f"hub{number}" for number in range(1, 7)]
 INITIAL_RELEASES = 30
+DOWNLOADS_AT_ONCE = 8
+"""A member that lacks the objects fetches each one over a slowed connection."""
 USER = "mara"
 
 
@@ -193,11 +196,13 @@ class Site:
         """
         self._check_revocations()
         self.wait_until_ready()
-        nodes = self.live()
+        nodes, downloads = self.live(), []
         for number, (name, digest) in enumerate(self.ledger.copy().releases.items()):
             holders = [each for each in self.live(self.voters) if each.stores(digest)] or nodes
-            for node in nodes if everywhere else [holders[number % len(holders)]]:
-                self._check_download(node, name, digest)
+            sources = nodes if everywhere else [holders[number % len(holders)]]
+            downloads += [(node, name, digest) for node in sources]
+        with ThreadPoolExecutor(DOWNLOADS_AT_ONCE if everywhere else 1) as pool:
+            list(pool.map(lambda each: self._check_download(*each), downloads))
         releases = self.publish_everywhere()
         self.check_front(releases)
         if everywhere:
