@@ -115,8 +115,16 @@ class Schedule(ABC):
         """Return the task that checks the markers and advances the fencing token."""
         ownership = self.ownership(source())
         node = ownership.rule.node
+        epoch = ownership.rule.fence.read_ledger().epoch
 
         async def step() -> None:
+            nonlocal epoch
+            before, epoch = epoch, ownership.rule.fence.read_ledger().epoch
+            await check()
+            if epoch != before:  # a takeover ran on another member
+                self._resumed.set()
+
+        async def check() -> None:
             # A bucket is shared, so one member is enough to notice a copy.
             if (
                 self.incremental

@@ -6,6 +6,7 @@ A step returns False if it does not apply to the current state.
 import time
 
 from tests.operator_model.site import PATIENCE_S
+from tests.support.polling import until
 
 TRANSIENT = 6
 """The exit code of a command that is to be repeated, for example during an election."""
@@ -80,6 +81,8 @@ def remove(site, random):
         return False
     if _change(site, member, random.choice(others), "remove", member.name):
         _depart(site, member)
+        # As the manual states, a running node serves its last data until it notices the removal.
+        until(lambda: member.status("/public_key") in (0, 503), "it stops serving", PATIENCE_S)
     return True
 
 
