@@ -5,13 +5,7 @@ import shutil
 import sys
 from collections import Counter
 
-from tests import ports
 from tests.operator_model import scenario
-
-
-def _take_ports(parts, count):
-    """A stopped node's fixed ports look free, so each process needs its own range."""
-    ports.use_part(parts.get(), count)
 
 
 def main(first, end, processes=1):
@@ -23,7 +17,7 @@ def main(first, end, processes=1):
     parts = context.SimpleQueue()
     for part in range(processes):
         parts.put(part)
-    with context.Pool(processes, _take_ports, (parts, processes)) as pool:
+    with context.Pool(processes, scenario.take_ports, (parts, processes)) as pool:
         results = pool.map(scenario.run_and_report, range(first, end), chunksize=1)
     print(dict(Counter(step for steps in results for step in steps or ())))
     print(f"{len(results) - results.count(None)} passed, {results.count(None)} failed")

@@ -7,6 +7,7 @@ import traceback
 from pathlib import Path
 from random import Random
 
+from tests import ports
 from tests.operator_model import (
     data_steps,
     drill_steps,
@@ -80,6 +81,11 @@ def run(seed, folder, opening=()):
     finally:
         site.close()
     return steps
+
+
+def take_ports(parts, count):
+    """A stopped node's fixed ports look free, so each process needs its own range."""
+    ports.use_part(parts.get(), count)
 
 
 def run_and_report(seed):
