@@ -22,6 +22,7 @@ from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
+from hexhub.domain.accounts import anonymous_access
 from hexhub.domain.auth.tokens import Mint
 from hexhub.domain.publishing import admission
 from hexhub.domain.rules.package_sources import PackageSource
@@ -316,9 +317,9 @@ class Hub:
         return TaskRunner(lambda: self.node.leading, self.clock, is_allowed=self.state.allows)
 
     @property
-    def anonymous_read(self) -> str:
-        """The setting for read access without credentials: `true`, `mirror` or `false`."""
-        return self.access_settings.anonymous_read
+    def anonymous(self) -> anonymous_access.AnonymousAccess:
+        """The read access of callers without credentials."""
+        return anonymous_access.BY_SETTING[self.access_settings.anonymous_read]
 
     @property
     def admission_settings(self) -> admission.Settings:

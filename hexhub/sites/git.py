@@ -52,7 +52,7 @@ async def _git(call: Call, handler: Handler) -> StreamResponse:
 async def _authorize(call: Call) -> None:
     """Check access before any package lookup. Git sends credentials only after a 401."""
     repository = archives.repository(call)
-    if repository == PUBLIC and call.hub.anonymous_read == "true":
+    if call.hub.anonymous.reads(repository):
         return
     if auth.header(call) is None:
         raise Unauthenticated("Authentication required. Use an API key as the password.")

@@ -73,13 +73,13 @@ def _docs_url_for_browser(call: Call) -> str | None:
 
 async def _require_fetch(call: Call) -> None:
     """Raise NotFound, as for an unknown name, unless the caller may fetch from the repository."""
-    if archives.repository(call) == PUBLIC and call.hub.anonymous_read == "true":
+    if call.hub.anonymous.reads(archives.repository(call)):
         call.ignores_credential = True
         return
     if call.hub.test_mode and call.route.pattern.startswith("/repo/"):
         return  # the Hex client's suite fetches from organizations without credentials
     actor = await _actor(call)
-    mirrored = call.hub.mirror is not None and call.hub.anonymous_read == "mirror"
+    mirrored = call.hub.mirror is not None and call.hub.anonymous.reads_mirror
     with call.hub.store.view() as view:
         repository = permissions.governing_repository(view, archives.repository(call))
         allowed = (
@@ -158,7 +158,7 @@ async def policy(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         found = view.get(Policy, archives.repository(call), name)
     public = found is not None and found.visibility == "public"
-    if not public or call.hub.anonymous_read != "true":
+    if not public or not call.hub.anonymous.reads_hosted:
         await _require_fetch(call)
     signed = await call.hub.registry.hosted.get(archives.repository(call), f"policies/{name}")
     age = "public, max-age=600" if public else "private, max-age=60"

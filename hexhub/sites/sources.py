@@ -68,7 +68,7 @@ async def _pipeline(call: Call, handler: Handler) -> StreamResponse:
 
 async def _authorize(call: Call) -> None:
     """Git sends credentials only after a 401."""
-    if call.hub.anonymous_read != "false":
+    if call.hub.anonymous.reads_mirror:
         call.ignores_credential = True
         return
     if auth.header(call) is None:

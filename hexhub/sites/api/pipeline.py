@@ -139,7 +139,7 @@ def _denies_anonymous(call: Call) -> bool:
 
     Routes that create or test a credential stay open. `mirror` does not apply to the API.
     """
-    return call.hub.anonymous_read != "true" and call.route.allow is not access.OPEN
+    return not call.hub.anonymous.reads_hosted and call.route.allow is not access.OPEN
 
 
 def organization(view: View, call: Call, role: str = "read") -> Organization:

@@ -34,7 +34,7 @@ MARK = "~"
 
 def is_open(call: Call, repository: str) -> bool:
     """Whether the repository's documentation allows anonymous access."""
-    return repository == PUBLIC and call.hub.anonymous_read == "true"
+    return call.hub.anonymous.reads(repository)
 
 
 def may_read(call: Call, actor: Actor, repository: str) -> bool:

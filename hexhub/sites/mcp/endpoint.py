@@ -62,7 +62,10 @@ def _check_origin(call: Call) -> None:
 def _require_reader(call: Call) -> None:
     actor = call.actor
     if actor.anonymous:
-        if call.hub.anonymous_read == "false" or call.route.pattern == oauth_clients.MCP_OAUTH_PATH:
+        if (
+            not call.hub.anonymous.reads_mirror
+            or call.route.pattern == oauth_clients.MCP_OAUTH_PATH
+        ):
             raise Unauthenticated(permissions.MISSING)
         return
     if not permissions.allows(actor, permissions.ASSISTANT):

@@ -37,7 +37,7 @@ def mirror_of(call: Call) -> Mirror | None:
 
 def may_read_hosted(call: Call) -> bool:
     """Whether ANONYMOUS_READ lets the caller read public packages hosted on this hub."""
-    return call.hub.anonymous_read == "true" or permissions.may_fetch_public(call.actor)
+    return call.hub.anonymous.reads_hosted or permissions.may_fetch_public(call.actor)
 
 
 def is_hosted(call: Call, name: str) -> bool:
@@ -95,7 +95,7 @@ async def tarball(call: Call, file: str) -> StreamResponse:
         hub.files.small_blobs,
         release.outer_checksum,
         {"Content-Type": OCTETS, "Cache-Control": f"{cache_scope(call)}, {age}"},
-        elsewhere=release.repository == PUBLIC and hub.anonymous_read == "true",
+        elsewhere=hub.anonymous.reads(release.repository),
     )
     if call.request.method == "GET" and response.status in (200, 302, 304):
         hub.counters.download(release, call.now)

@@ -27,14 +27,14 @@ if TYPE_CHECKING:
 
 def repositories(view: View, call: Call) -> list[str]:
     """List visible repositories. Anonymous callers get none unless ANONYMOUS_READ is true."""
-    if call.actor.anonymous and call.hub.anonymous_read != "true":
+    if call.actor.anonymous and not call.hub.anonymous.reads_hosted:
         return []
     return packages.repositories(view, call.actor)
 
 
 def may_see(view: View, call: Call, repository: str) -> bool:
     """Whether the caller may see a repository."""
-    if call.actor.anonymous and call.hub.anonymous_read != "true":
+    if call.actor.anonymous and not call.hub.anonymous.reads_hosted:
         return False
     return permissions.may_see(view, call.actor, repository)
 
@@ -95,7 +95,7 @@ async def find(call: Call, repository: str, name: str) -> VisiblePackage:
     try:
         return await time_slices.read_one(call.hub.store, hosted)
     except NotFound:
-        closed = call.hub.anonymous_read == "false" and call.actor.anonymous
+        closed = not call.hub.anonymous.reads_mirror and call.actor.anonymous
         if repository != PUBLIC or closed:
             raise
     found, releases, known = await upstream_packages.find(call, name)

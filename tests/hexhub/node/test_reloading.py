@@ -42,7 +42,7 @@ LIVE: dict[str, Seen] = {
     ),
     "rate_limits": ("ip=7", lambda hub: hub.limits._limits.ip, 7),
     "registration": ("open", lambda hub: hub.registration_open, True),
-    "anonymous_read": ("false", lambda hub: hub.anonymous_read, "false"),
+    "anonymous_read": ("false", lambda hub: hub.anonymous.reads_mirror, False),
     "admin_api": ("false", lambda hub: hub.access_settings.admin_api, False),
     "admin_networks": (
         "10.0.0.0/8",

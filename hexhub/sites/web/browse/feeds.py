@@ -107,7 +107,7 @@ async def releases(call: Call) -> StreamResponse:
     feed = _feed(
         call, f"Releases on {call.hub.branding.title}", "/feeds/releases.xml", "/", entries
     )
-    public = call.actor.anonymous and call.hub.anonymous_read == "true"
+    public = call.actor.anonymous and call.hub.anonymous.reads_hosted
     scope = "public" if public else "private"
     return _xml(feed, "application/atom+xml", f"{scope}, max-age=300")
 
@@ -157,7 +157,7 @@ async def opensearch(call: Call) -> StreamResponse:
         "</OpenSearchDescription>\n"
     ).format(url=call.hub.url, name=call.hub.branding.title[:SHORT_NAME_MAX])
     kind = "application/opensearchdescription+xml"
-    scope = "public" if call.hub.anonymous_read == "true" else "private"
+    scope = call.hub.anonymous.cache_scope()
     return _xml(text, kind, f"{scope}, max-age=86400")
 
 
@@ -165,7 +165,7 @@ async def opensearch(call: Call) -> StreamResponse:
 async def robots(call: Call) -> StreamResponse:
     """Serve robots.txt. Crawling is disallowed unless anonymous read access is enabled."""
     lines = ["User-agent: *"]
-    if call.hub.anonymous_read == "true":
+    if call.hub.anonymous.reads_hosted:
         lines += [
             f"Disallow: {path}" for path in ("/api/", "/diff/", "/login", "/search", "/repos/")
         ]

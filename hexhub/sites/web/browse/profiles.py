@@ -28,7 +28,7 @@ contested = Routes(pages.web)
 async def show(call: Call) -> StreamResponse:
     """Show a user's profile. Requires sign-in unless ANONYMOUS_READ is true."""
     name = call.path["name"]
-    if call.actor.anonymous and call.hub.anonymous_read != "true":
+    if call.actor.anonymous and not call.hub.anonymous.reads_hosted:
         return pages.redirect(f"/login?return={quote(call.request.raw_path)}")
     with call.hub.store.view() as view:
         user = view.get(User, name.lower())

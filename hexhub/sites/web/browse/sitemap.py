@@ -60,7 +60,7 @@ async def sitemap(call: Call) -> StreamResponse:
 
 
 async def _answer(call: Call, part: Part) -> Response:
-    scope = "public" if call.hub.anonymous_read == "true" else "private"
+    scope = call.hub.anonymous.cache_scope()
     headers = {
         "Content-Type": "application/xml; charset=utf-8",
         "Cache-Control": f"{scope}, max-age=3600",

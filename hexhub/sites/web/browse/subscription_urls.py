@@ -42,14 +42,12 @@ def cache_control(call: Call, repository: str) -> str:
     """Return the Cache-Control value. Keys can be revoked, so keyed responses are revalidated."""
     if "key" in call.query:
         return "private, no-cache"
-    everybody = repository == PUBLIC and call.hub.anonymous_read == "true"
-    return f"{'public' if everybody else 'private'}, max-age=300"
+    return f"{call.hub.anonymous.cache_scope(repository)}, max-age=300"
 
 
 def needs_session(call: Call, repository: str) -> bool:
     """Whether only the session cookie authorizes this request."""
-    public = repository == PUBLIC and call.hub.anonymous_read == "true"
-    return not public and "key" not in call.query
+    return not call.hub.anonymous.reads(repository) and "key" not in call.query
 
 
 @routes.get(PATH, allow=RECENTLY_AUTHENTICATED)

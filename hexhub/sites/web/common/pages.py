@@ -263,7 +263,7 @@ def redirect(address: str, *, status: int = 303, message: str | None = None) -> 
 
 
 def _must_sign_in(call: Call) -> bool:
-    return call.hub.anonymous_read == "false" and call.actor.anonymous
+    return not call.hub.anonymous.reads_mirror and call.actor.anonymous
 
 
 def wants_page_anywhere(request: BaseRequest) -> bool:

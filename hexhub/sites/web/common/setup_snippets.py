@@ -49,7 +49,7 @@ def old_hex_note(url: str) -> str:
 def target_of(hub: Hub, repository: str, read_key: str = snippets.KEY_PLACEHOLDER) -> Target:
     """Return the hub URL, repository and keys that are substituted into setup snippets."""
     public_key = hub.keys.public_key_pem.decode()
-    anonymous_read = hub.anonymous_read == "true"
+    anonymous_read = hub.anonymous.reads_hosted
     return Target(hub.url, repository, hub.keys.fingerprint, public_key, anonymous_read, read_key)
 
 

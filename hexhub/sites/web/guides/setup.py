@@ -164,7 +164,7 @@ async def _page(
     if mirrored:
         tools["Vendor repositories"] = setup_snippets.upstream_steps(target, mirrored)
     if has_sources:
-        needs_key = hub.anonymous_read == "false"
+        needs_key = not hub.anonymous.reads_mirror
         tools["Git, NIFs and tools"] = setup_snippets.source_steps(target, needs_key=needs_key)
     return pages.page(
         "guides/setup.html",
@@ -188,9 +188,9 @@ async def _page(
 
 def is_closed(hub: Hub) -> bool:
     """Whether even the public packages of this hub need a key."""
-    return hub.anonymous_read != "true"
+    return not hub.anonymous.reads_hosted
 
 
 def is_mirror_open(hub: Hub) -> bool:
     """Whether the upstream's packages can be fetched without a key: mix sends none to a mirror."""
-    return hub.mirror is not None and hub.anonymous_read != "false"
+    return hub.mirror is not None and hub.anonymous.reads_mirror

@@ -16,7 +16,7 @@ from hexhub.formats.control_characters import for_source
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
-from hexhub.schema import PUBLIC, Release
+from hexhub.schema import Release
 from hexhub.sites.shared import readmes, visibility
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import file_tree
@@ -142,9 +142,7 @@ async def raw(call: Call, repository: str, name: str, version: str, path: str) -
         raise NotFound(f"{name} {version} has no file {path[:200]}.")
     headers = {
         "ETag": entry.etag,
-        "Cache-Control": "public, max-age=3600"
-        if repository == PUBLIC and call.hub.anonymous_read == "true"
-        else "private, max-age=3600",
+        "Cache-Control": f"{call.hub.anonymous.cache_scope(repository)}, max-age=3600",
     } | SANDBOX_HEADERS
     if is_fresh(call.request, entry.etag):
         return Response(status=304, headers=headers)
@@ -165,7 +163,7 @@ async def proxy_readme_image(
     addresses = shown.pictures if shown else []
     if not re.fullmatch("[0-9]{1,3}", number) or int(number) >= len(addresses):
         raise NotFound
-    age = "public" if repository == PUBLIC and call.hub.anonymous_read == "true" else "private"
+    age = call.hub.anonymous.cache_scope(repository)
     try:
         fetched = await call.hub.pictures.get(addresses[int(number)])
     except NotFound:

@@ -89,7 +89,7 @@ def local_diff_path(call: Call, url: str) -> str | None:
     if not url.startswith(f"{HEXPM}/diffs?"):
         return None
     query = urlsplit(url).query
-    closed = call.actor.anonymous and call.hub.anonymous_read == "false"
+    closed = call.actor.anonymous and not call.hub.anonymous.reads_mirror
     if closed or any(_is_hosted(call, each) for each in read_diffs(query)):
         return f"/diffs?{query}"
     return None
