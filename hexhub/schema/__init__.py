@@ -35,7 +35,7 @@ from hexhub.schema.credentials import (
 )
 from hexhub.schema.downloads import Downloads, DownloadTotal
 from hexhub.schema.hub_config import AppliedFile, AppliedPart, ApplyStep, SetUpChange, SetUpPart
-from hexhub.schema.jobs import Author, Job, OperationLock, PendingOperation
+from hexhub.schema.jobs import Author, CredentialReference, Job, OperationLock, PendingOperation
 from hexhub.schema.mirror import (
     CachedFile,
     CachedFileUse,
@@ -116,6 +116,7 @@ __all__ = [
     "CachedFile",
     "CachedFileUse",
     "CiLogin",
+    "CredentialReference",
     "DayFindings",
     "Delivery",
     "DeviceCode",

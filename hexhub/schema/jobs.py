@@ -8,6 +8,19 @@ from cluster import Record
 from hexhub.schema.base import Value, schema
 
 
+class CredentialReference(Value, kw_only=True):
+    """The credential that started a job or operation (domain/accounts/continued_access.py).
+
+    `key` is a key's lookup, and `token` the ID of a token that was exchanged for it. Rows that
+    release 0.4.0 wrote have no reference.
+    """
+
+    key: str | None = None
+    token: str | None = None
+    session: str | None = None
+    session_expires_at: datetime | None = None
+
+
 @schema.table("jobs", key=("id",))
 class Job(Record, kw_only=True):
     """A background job started by an administrator. IDs sort by start time.
@@ -28,6 +41,7 @@ class Job(Record, kw_only=True):
     about: str = ""
     node: str
     by: str = ""
+    started_with: CredentialReference | None = None
     state: str = "running"
     done: int = 0
     total: int | None = None
@@ -70,6 +84,7 @@ class PendingOperation(Record, kw_only=True):
     kind: str
     state: bytes
     author: Author
+    started_with: CredentialReference | None = None
     done: int = 0
     total: int | None = None
     outcome: str = "done"

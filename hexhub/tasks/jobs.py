@@ -21,7 +21,7 @@ from hexhub.clock import Clock
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import jobs
 from hexhub.errors import HubError, StateConflict, TooLarge
-from hexhub.schema import Job, User
+from hexhub.schema import CredentialReference, Job, Key, Revocations, Session, Token, User
 from hexhub.tasks.operations import Operations, enclosing_job
 
 if TYPE_CHECKING:
@@ -35,6 +35,7 @@ OUTPUTS_SIZE_MAX = 64 << 20
 OUTPUTS_TTL_S = 24 * 3600
 ROW_SIZE = 16 << 10
 """Counted for each finished job in addition to its output, which bounds their number."""
+ACCESS_TABLES = frozenset({User, Key, Token, Session, Revocations})
 
 
 class Progress:
@@ -70,6 +71,12 @@ class Progress:
 
 Work: TypeAlias = Callable[[Progress], Awaitable[str]]
 """A job's body. It reports progress and returns a summary."""
+
+
+def _access_keys(job: Job) -> tuple[str | None, ...]:
+    """The primary keys of the rows in `ACCESS_TABLES` that a job depends on."""
+    held = job.started_with or CredentialReference()
+    return job.by, job.by.removeprefix("user:"), held.key, held.token, held.session
 
 
 class Jobs:
@@ -190,9 +197,9 @@ class Jobs:
         if not self._running or change.keys is None:
             return
         for record, key in change.keys:
-            if record is User:  # The next progress write checks the user's access.
+            if record in ACCESS_TABLES:  # The next progress write checks the job's access.
                 for progress in self._active.values():
-                    if progress.job.by == f"user:{key[0]}":
+                    if key[0] in _access_keys(progress.job):
                         progress.moved.set()
             task = self._running.get(key[0]) if record is Job else None
             if task is None:

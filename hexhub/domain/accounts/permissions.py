@@ -7,15 +7,17 @@ from __future__ import annotations
 
 from cluster import View
 from hexhub.domain.accounts import (
-    effective_credentials,
+    continued_access,
     job_publishers,
     organization_keys,
     organizations,
     scopes,
 )
+from hexhub.domain.accounts.continued_access import Loss
 from hexhub.domain.accounts.organization_keys import ADMINISTERS
 from hexhub.domain.core import actors
 from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import Origin
 from hexhub.errors import Forbidden, NotFound, Unauthenticated
 from hexhub.schema import (
     PUBLIC,
@@ -26,9 +28,7 @@ from hexhub.schema import (
     Package,
     Permission,
     Publisher,
-    Session,
     Token,
-    User,
 )
 
 ASSISTANT = "mcp"
@@ -225,10 +225,29 @@ def may_appoint_administrators(actor: Actor) -> bool:
 def require_admin(actor: Actor, *, write: bool) -> None:
     """Raise Forbidden unless the actor may use the admin API."""
     if not allows(actor, scopes.ADMIN, None if write else "read"):
-        needed = scopes.ADMIN if write else scopes.ADMIN_READ
-        raise Forbidden(
-            f"This operation requires a hub administrator's key or login with the permission {needed}."
-        )
+        raise admin_required(write=write)
+
+
+def admin_required(*, write: bool) -> Forbidden:
+    """Return the error for a caller who may not use the admin API."""
+    needed = scopes.ADMIN if write else scopes.ADMIN_READ
+    return Forbidden(
+        f"This operation requires a hub administrator's key or login with the permission {needed}."
+    )
+
+
+def still_administers(actor: Actor, *, write: bool = True) -> bool:
+    """Whether an actor from `continued_access` is an administrator with a sufficient key, if any."""
+    is_admin = actor.user is not None and actor.user.admin
+    return is_admin and (
+        actor.key is None or allows(actor, scopes.ADMIN, None if write else "read")
+    )
+
+
+def still_maintains(view: View, actor: Actor, repository: str, package: str) -> bool:
+    """Whether an actor from `continued_access` may change the releases of a package."""
+    writes = actor.key is None or _writes(actor.key, f"{repository}/{package}")
+    return writes and is_owner(view, actor, repository, package, "maintainer")
 
 
 def governing_repository(view: View, repository: str) -> str:
@@ -338,19 +357,19 @@ def _job_publishes(view: View, actor: Actor, repository: str, package: str) -> b
     )
 
 
-def _require_unrevoked(view: View, actor: Actor, package: str) -> None:
+def _require_continued_access(view: View, actor: Actor, package: str) -> None:
     """Raise 401 if the credential lost its access to `repository/name` during the request."""
-    if actor.credential is None:
-        return
-    key = effective_credentials.get_key(view, actor.key_lookup) if actor.key_lookup else None
-    user = view.get(User, actor.user.username) if actor.user else None
-    if (key and key.revoked(key.updated_at)) or (actor.user and (user is None or user.disabled)):
-        raise Unauthenticated(REVOKED_KEY)
-    if actor.token and actor.token.session and view.get(Session, actor.token.session) is None:
-        raise Unauthenticated(REVOKED_KEY)
+    if actor.credential is None and actor.user and actor.user.disabled:
+        return  # Not a caller: an import may attribute releases to a suspended user.
     presented = actor.key or actor.exchanged_key
-    if key and presented and _writes(presented, package) and not _writes(key, package):
-        raise Unauthenticated(NOT_AUTHORIZED)
+
+    def still_writes(current: Actor) -> bool:
+        wrote = presented is not None and _writes(presented, package)
+        return not wrote or current.key is None or _writes(current.key, package)
+
+    credential = continued_access.reference(actor)
+    if loss := continued_access.find_loss(view, Origin(actor).by, credential, still_writes):
+        raise Unauthenticated(REVOKED_KEY if loss is Loss.CREDENTIAL else NOT_AUTHORIZED)
 
 
 def _writes(key: Key, package: str) -> bool:
@@ -369,7 +388,7 @@ def require_owner(view: View, actor: Actor, repository: str, package: str, level
 
     This is the *package-owner* rule. A new package requires permission to create it.
     """
-    _require_unrevoked(view, actor, f"{repository}/{package}")
+    _require_continued_access(view, actor, f"{repository}/{package}")
     if repository != PUBLIC:
         require_access(view, actor, repository)
     if actor.is_job or view.get(Package, repository, package) is not None:

@@ -36,23 +36,6 @@ def of_token(view: View, token: Token, now: datetime) -> Actor | None:
     token = effective_credentials.token(view, token)
     if token.revoked_at is not None or token.expires_at <= now:
         return None
-    return _of_token_source(view, token, now)
-
-
-def resolve_again(view: View, actor: Actor, now: datetime) -> Actor | None:
-    """The current principal of a request in progress; None if it has lost its access.
-
-    A transfer can outlast its access token, which expires and is replaced routinely. Only the
-    token's key or session therefore counts.
-    """
-    if actor.token is not None:
-        return _of_token_source(view, actor.token, now)
-    if actor.key is not None:
-        return of_key(view, job_keys.rows_of_secret(view, actor.key.lookup), now)
-    return None
-
-
-def _of_token_source(view: View, token: Token, now: datetime) -> Actor | None:
     if token.key is not None:
         source = of_key(view, job_keys.rows_of_secret(view, token.key), now)
     else:

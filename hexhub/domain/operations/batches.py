@@ -17,7 +17,9 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster import Transaction, View
+from hexhub.domain.accounts import continued_access, permissions
 from hexhub.domain.core import cluster_version
+from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.operations import jobs, locks
@@ -107,6 +109,10 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """The state that ends this operation early. None: it must run to completion."""
         return None
 
+    def is_permitted(self, view: View, actor: Actor, *, operator: bool) -> bool:
+        """Whether the actor who started this may continue. Called only while `abort` is possible."""
+        return not operator or permissions.still_administers(actor)
+
     def recover(self) -> Operation | Done | None:
         """The state after a batch has failed permanently. None: the batch is retried."""
         return self.abort()
@@ -135,6 +141,7 @@ def start(tx: Transaction, origin: Origin, operation: Operation, now: datetime) 
             kind=operation.kind,
             state=b"",
             author=origin.to_author(),
+            started_with=continued_access.reference(origin.actor),
             done=batch.done,
             total=total,
             started_at=now,
@@ -161,17 +168,22 @@ def run_batch(
     operation, row = _decode(row), _touch(row, now)
     origin = Origin.from_author(row.author, now)
     ending = None if row.outcome == "stopped" else operation.abort()
-    if ending and (reason := _reason_to_stop(tx, id, origin)):
+    if ending and (reason := _reason_to_stop(tx, row, operation, origin.by)):
         return _save(tx, replace(row, outcome="stopped", error=reason), operation, ending, node)
     batch = Batch(tx, origin, row.updated_at, cache)
     following = operation.advance(tx, batch)
     return _save(tx, replace(row, done=row.done + batch.done), operation, following, node)
 
 
-def _reason_to_stop(view: View, id: str, origin: Origin) -> str | None:
-    if jobs.lost_access(view, origin.by, admin=origin.operator):
+def _reason_to_stop(view: View, row: PendingOperation, operation: Operation, by: str) -> str | None:
+    def is_permitted(actor: Actor) -> bool:
+        if row.started_with is None and not row.author.operator:
+            return True  # Release 0.4.0 wrote the row, and requires only an active user.
+        return operation.is_permitted(view, actor, operator=row.author.operator)
+
+    if continued_access.find_loss(view, by, row.started_with, is_permitted, row.updated_at):
         return LOST_ACCESS
-    job = view.get(Job, id)
+    job = view.get(Job, row.id)
     return STOPPED if job and job.stop else None
 
 

@@ -7,15 +7,17 @@ after a restart. The node that works writes at most twice a second.
 from __future__ import annotations
 
 from datetime import datetime, timedelta
+from functools import partial
 from itertools import islice
 
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.accounts import continued_access, permissions
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import NotFound, StateConflict
-from hexhub.schema import Job, User
+from hexhub.schema import Job
 
 HISTORY_MAX = 100
 """The number of jobs that are retained."""
@@ -54,7 +56,8 @@ def begin(tx: Transaction, origin: Origin, job: Job) -> Job:
             raise StateConflict(f"this job is already running on {other.node}")
     if delete_old(tx, now, keep=HISTORY_MAX - 1) >= ROWS_MAX:
         raise StateConflict("too many jobs were started recently: try again in a few minutes")
-    job = msgspec.structs.replace(job, about=job.about[:ABOUT_LENGTH_MAX], by=origin.by)
+    about, credential = job.about[:ABOUT_LENGTH_MAX], continued_access.reference(origin.actor)
+    job = msgspec.structs.replace(job, about=about, by=origin.by, started_with=credential)
     tx.put(job)
     if not job.command:
         audit.record(tx, origin, job.kind, {"about": job.about, "node": job.node}, now)
@@ -78,7 +81,13 @@ def _is_needed(job: Job, now: datetime) -> bool:
 def save_progress(tx: Transaction, job: Job) -> bool:
     """Store a job's progress, and stop it if its user lost access. Returns whether it must stop."""
     stored = tx.get(Job, job.id)
-    if stored and job.state == "running" and job.stoppable and lost_access(tx, job.by, admin=True):
+    is_permitted = partial(permissions.still_administers, write=not job.read_only)
+    if (
+        stored
+        and job.state == "running"
+        and job.stoppable
+        and continued_access.find_loss(tx, job.by, job.started_with, is_permitted, job.seen_at)
+    ):
         _request_stop(tx, audit.OPERATOR, stored, job.seen_at)
         stored = tx.get(Job, job.id)
     stop = stored is not None and stored.stop
@@ -91,15 +100,6 @@ def save_progress(tx: Transaction, job: Job) -> bool:
         )
     )
     return stop
-
-
-def lost_access(view: View, by: str, *, admin: bool) -> bool:
-    """Whether the user who started a job was suspended or deleted, or with `admin`, demoted."""
-    kind, _, username = by.partition(":")
-    if kind != "user":
-        return False
-    user = view.get(User, username)
-    return user is None or user.disabled or (admin and not user.admin)
 
 
 def stop(tx: Transaction, origin: Origin, id: str, now: datetime) -> None:

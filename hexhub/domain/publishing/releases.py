@@ -272,6 +272,11 @@ class RetireAll(batches.Operation, frozen=True, kw_only=True):
     def abort(self) -> batches.Done:
         return batches.Done()
 
+    def is_permitted(self, view: View, actor: Actor, *, operator: bool) -> bool:
+        if operator:
+            return permissions.still_administers(actor)
+        return permissions.still_maintains(view, actor, self.repository, self.name)
+
     def advance(self, tx: Transaction, batch: batches.Batch) -> RetireAll | batches.Done:
         key, after = (self.repository, self.name), self.after
         package = tx.get(Package, *key)

@@ -7,13 +7,13 @@ access level in the admin API.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
-from hexhub.domain.accounts import permissions
-from hexhub.domain.auth import principals
+from hexhub.domain.accounts import continued_access, permissions
 from hexhub.domain.core import audit
 from hexhub.errors import HubError, Unauthenticated
 from hexhub.formats.admin_requests import Scope, behavior_of
@@ -44,11 +44,15 @@ def require_unrevoked(call: Call) -> None:
     """Raise Unauthenticated or Forbidden if a remote caller lost access during a transfer."""
     if not is_remote(call):
         return
+    write = call.route.allow is not READ
+    is_permitted = partial(permissions.still_administers, write=write)
+    by, credential = call.origin.by, continued_access.reference(call.actor)
     with call.hub.store.view() as view:
-        actor = principals.resolve_again(view, call.actor, call.hub.now())
-    if actor is None:
+        loss = continued_access.find_loss(view, by, credential, is_permitted, call.hub.now())
+    if loss is continued_access.Loss.CREDENTIAL:
         raise Unauthenticated("The credential was revoked during the request.")
-    permissions.require_admin(actor, write=call.route.allow is not READ)
+    if loss is continued_access.Loss.PERMISSION:
+        raise permissions.admin_required(write=write)
 
 
 async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:

@@ -89,6 +89,7 @@ async def store(module_hub):
         publisher("acme", "core"),
         publisher("acme", "new"),
         publisher("hexpm", "tool"),
+        key("api"),
         key("api", lookup="live"),
         key("api", lookup="revoked", revoke_at=NOW),
         session("open", LATER),
@@ -296,20 +297,16 @@ async def test_a_credential_needs_an_active_source(view):
         {"provenance": s.Provenance(kind="ci"), "publishers": ("acme/core/1",), "revoke_at": NOW},
     ):
         assert principals.of_key(view, [key("api", **fields)], NOW) is None, fields
-    for fields, is_valid, continues in (
-        ({"key": "live"}, True, True),
-        ({"session": "open"}, True, True),
-        ({"key": "live", "expires_at": NOW}, False, True),
-        ({"key": "live", "revoked_at": NOW}, False, True),
-        ({"key": "revoked", "session": "open"}, False, False),
-        ({"session": "expired"}, False, False),
-        ({"session": "deleted"}, False, False),
+    for fields, is_valid in (
+        ({"key": "live"}, True),
+        ({"session": "open"}, True),
+        ({"key": "live", "expires_at": NOW}, False),
+        ({"key": "live", "revoked_at": NOW}, False),
+        ({"key": "revoked", "session": "open"}, False),
+        ({"session": "expired"}, False),
+        ({"session": "deleted"}, False),
     ):
         assert bool(principals.of_token(view, token(**fields), NOW)) == is_valid, fields
-        assert bool(principals.resolve_again(view, signed_in("writer", **fields), NOW)) == continues
-    for lookup in ("live", "revoked"):
-        actor = replace(user("writer"), key=key(lookup=lookup))
-        assert bool(principals.resolve_again(view, actor, NOW)) == (lookup == "live")
 
 
 async def test_a_job_has_only_the_permissions_that_its_key_was_issued(view):
