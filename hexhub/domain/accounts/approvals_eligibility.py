@@ -7,8 +7,8 @@ from collections.abc import Iterable
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.core.governance import governing_organization
 from hexhub.schema import (
-    PUBLIC,
     Membership,
     Organization,
     Owner,
@@ -19,7 +19,11 @@ from hexhub.schema import (
 
 
 def approvers(view: View, repository: str, package: str) -> set[str]:
-    """The active users among the package's full owners and its organization's administrators."""
+    """The active users among the package's full owners and its organization's administrators.
+
+    If the package has a governing organization, only its members count.
+    """
+    governing = governing_organization(view, repository, package)
     owners = {row.username for row in view.scan(Owner, repository, package) if row.level == "full"}
     organizations = {name for name in (*owners, repository) if view.get(Organization, name)}
     admins = {
@@ -33,7 +37,7 @@ def approvers(view: View, repository: str, package: str) -> set[str]:
         for name in owners | admins
         if (user := view.get(User, name)) is not None
         and not user.disabled
-        and (repository == PUBLIC or view.get(Membership, repository, name) is not None)
+        and (governing is None or view.get(Membership, governing, name) is not None)
     }
 
 
@@ -48,14 +52,12 @@ def still_valid(
 def cancel(tx: Transaction, username: str, organization: str | None = None) -> list[StagedRelease]:
     """Cancel a user's pending approvals and votes to lower the requirement.
 
-    With `organization`, only for its private packages and the public packages that it owns.
+    With `organization`, only for the packages that it governs.
     Returns the staged releases that lost an approval.
     """
 
     def in_scope(row: StagedRelease | PublishingRules) -> bool:
-        if organization is None or organization == row.repository:
-            return True
-        return tx.get(Owner, row.repository, row.package, organization) is not None
+        return organization in (None, governing_organization(tx, row.repository, row.package))
 
     staged = [row for row in tx.scan(StagedRelease) if username in row.approvals and in_scope(row)]
     for row in staged:

@@ -16,6 +16,7 @@ from hexhub.domain.accounts import (
 from hexhub.domain.accounts.organization_keys import ADMINISTERS
 from hexhub.domain.core import actors
 from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Forbidden, NotFound, Unauthenticated
 from hexhub.schema import (
     PUBLIC,
@@ -326,6 +327,15 @@ def is_owner(view: View, actor: Actor, repository: str, package: str, level: str
     return any(
         _owns(view, actor, owner, level, role) for owner in view.scan(Owner, repository, package)
     )
+
+
+def is_outsider(view: View, actor: Actor, repository: str, package: str) -> bool:
+    """Whether the package has a governing organization to which the actor does not belong.
+
+    Such a direct owner of a public package can publish it, but has no say in its protections.
+    """
+    organization = governing_organization(view, repository, package)
+    return organization is not None and not has_role(view, actor, organization, "read")
 
 
 def _job_publishes(view: View, actor: Actor, repository: str, package: str) -> bool:

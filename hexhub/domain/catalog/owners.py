@@ -7,11 +7,12 @@ from datetime import datetime
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations, permissions, users
-from hexhub.domain.catalog import packages
+from hexhub.domain.catalog import packages, publishing_rules
 from hexhub.domain.core import audit, audit_params, mail_queue
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
-from hexhub.errors import Invalid, NotFound
+from hexhub.domain.core.governance import governing_organization
+from hexhub.errors import Forbidden, Invalid, NotFound
 from hexhub.schema import PUBLIC, Organization, Owner, Package, User
 
 FULL, MAINTAINER = "full", "maintainer"
@@ -70,13 +71,14 @@ def put(
     # also for a transfer to a maintainer: a package without a full owner cannot be managed
     if wanted != FULL and must_have_full and not any(owner.level == FULL for owner in kept):
         raise Invalid({"username": "cannot demote the last full owner of a package"})
+    former = _leave_organization(tx, origin, package, others, now) if transfer else None
     if transfer:
         for owner in others:
             tx.delete(owner)
     owner = Owner(repository=repository, package=name, username=username, level=wanted)
     tx.put(owner)
     action = "owner.transfer" if transfer else "owner.add"
-    _audit(tx, origin, action, package, owner, now)
+    _audit(tx, origin, action, package, owner, former, now)
     if tell and (current is None or transfer):
         recipients = [*(other.username for other in others), username]
         _notify(tx, recipients, "owner_added", owner, now)
@@ -102,8 +104,9 @@ def remove(
     others = [other for other in all_of(tx, package) if other.username != username]
     if problem := removal_problem(owner, others):
         raise Invalid({"username": problem})
+    former = _leave_organization(tx, origin, package, [owner], now)
     tx.delete(owner)
-    _audit(tx, origin, "owner.remove", package, owner, now)
+    _audit(tx, origin, "owner.remove", package, owner, former, now)
     if tell:
         recipients = [*(other.username for other in others), username]
         _notify(tx, recipients, "owner_removed", owner, now)
@@ -121,6 +124,30 @@ def removal_problem(owner: Owner, owners: Iterable[Owner]) -> str | None:
     return None
 
 
+def protected_owner(view: View, actor: Actor, package: Package) -> str | None:
+    """Return the organization that owns a public package, unless the actor may remove it."""
+    organization = governing_organization(view, package.repository, package.name)
+    if organization in (None, package.repository):
+        return None
+    return None if permissions.has_role(view, actor, str(organization), "admin") else organization
+
+
+def _leave_organization(
+    tx: Transaction, origin: Origin, package: Package, removed: list[Owner], now: datetime
+) -> str | None:
+    """Authorize and prepare removing these owners. Returns the organization that loses the package."""
+    organization = governing_organization(tx, package.repository, package.name)
+    if package.repository != PUBLIC or all(row.username != organization for row in removed):
+        return None
+    if not origin.operator and protected_owner(tx, origin.actor, package):
+        raise Forbidden(
+            f"only administrators of {organization} can transfer {package.name} "
+            f"or remove {organization} as its owner"
+        )
+    publishing_rules.retain_inherited(tx, origin, package, now)
+    return organization
+
+
 def _notify(
     tx: Transaction, usernames: list[str], template: str, owner: Owner, now: datetime
 ) -> None:
@@ -134,13 +161,22 @@ def _notify(
 
 
 def _audit(
-    tx: Transaction, origin: Origin, action: str, package: Package, owner: Owner, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    action: str,
+    package: Package,
+    owner: Owner,
+    former: str | None,
+    now: datetime,
 ) -> None:
+    """Record an owner change, also for the `former` organization that lost the package."""
     user = tx.get(User, owner.username)
     who = audit_params.user(user) if user else {"username": owner.username}
-    audit.record(
-        tx, origin, action, audit_params.owner(package, owner.level, who), now, package=package
-    )
+    params = audit_params.owner(package, owner.level, who)
+    current = governing_organization(tx, package.repository, package.name)
+    audit.record(tx, origin, action, params, now, package=package, organization=current or former)
+    if current and former:  # a record belongs to one organization
+        audit.record(tx, origin, action, params, now, organization=former)
 
 
 def _writable(view: View, origin: Origin, repository: str, name: str) -> Package:

@@ -13,11 +13,13 @@ from hexhub.domain.accounts.approvals_eligibility import approvers, still_valid
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Errors, Forbidden, Invalid, NotFound
 from hexhub.formats.spelling import one_of, suggestion
 from hexhub.schema import PUBLIC, Package, PublishingRules
 
 SECRET_SCANS = ("warn", "block", "off")
+_BY_STRICTNESS = ("off", "warn", "block")
 APPROVALS = (0, 1, 2)
 PATTERNS_MAX = 100
 PATTERN_LENGTH_MAX = 500
@@ -34,17 +36,26 @@ def find(view: View, organization: str) -> PublishingRules:
     return get_rules(view, organizations.find(view, organization).name)
 
 
-def secret_scan(view: View, repository: str, default: str) -> str:
-    """Return the repository's secret scan mode, or else the hub's default."""
-    return get_rules(view, repository).secret_scan or default
+def inherited(view: View, repository: str, package: str) -> PublishingRules:
+    """Return the rules of the package's governing organization, or the defaults."""
+    return get_rules(view, governing_organization(view, repository, package) or repository)
+
+
+def _applicable(view: View, repository: str, package: str) -> tuple[PublishingRules, ...]:
+    return inherited(view, repository, package), get_rules(view, repository, package)
+
+
+def secret_scan(view: View, repository: str, package: str, default: str) -> str:
+    """Return the governing organization's secret scan mode, or else the hub's default."""
+    mode = inherited(view, repository, package).secret_scan or default
+    # Any user can create an organization, so none may weaken the scan of the public repository.
+    return max(mode, default, key=_BY_STRICTNESS.index) if repository == PUBLIC else mode
 
 
 def secret_scan_ignore(view: View, repository: str, package: str) -> tuple[str, ...]:
     """The glob patterns that the organization and the package exempt from the secret scan."""
-    return (
-        get_rules(view, repository).secret_scan_ignore
-        + get_rules(view, repository, package).secret_scan_ignore
-    )
+    both = _applicable(view, repository, package)
+    return tuple(pattern for rules in both for pattern in rules.secret_scan_ignore)
 
 
 def parse_patterns(typed: str) -> list[str]:
@@ -70,14 +81,12 @@ def approvals(view: View, repository: str, package: str) -> int:
     """The approvals that a release needs: the higher of the package's and organization's number."""
     if repository == PUBLIC and view.get(Package, repository, package) is None:
         return 0  # The package has no owner yet who could approve.
-    return max(
-        get_rules(view, repository).approvals, get_rules(view, repository, package).approvals
-    )
+    return max(rules.approvals for rules in _applicable(view, repository, package))
 
 
 def requires_ci_mapping(view: View, repository: str, package: str) -> bool:
     """Whether the package or its organization requires that a CI run's starter is identified."""
-    return any(get_rules(view, repository, name).require_ci_mapping for name in ("", package))
+    return any(rules.require_ci_mapping for rules in _applicable(view, repository, package))
 
 
 def trusted_only(view: View, repository: str, package: str) -> bool:
@@ -118,6 +127,10 @@ def change(
     """
     if not origin.operator and package:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
+        if permissions.is_outsider(tx, origin.actor, repository, package):
+            raise Forbidden(
+                f"only members of the organization that owns {package} can change its rules"
+            )
     elif not origin.operator:
         permissions.require_access(tx, origin.actor, repository, "admin")
     pending = expected and bool(package) and tx.get(Package, repository, package) is None
@@ -167,16 +180,35 @@ def change(
     if not set(changed.secret_scan_ignore) <= set(rules.secret_scan_ignore):
         cluster_version.require(tx, "0.2.0", "secret scan exemptions")
     if changed != rules:
-        _store(tx, changed)
-        params = {"repository": repository, "package": package or None, **serialize(changed)}
-        organization = None if repository == PUBLIC else repository
-        audit.record(tx, origin, "publishing.change", params, now, organization=organization)
+        _save_change(tx, origin, changed, now)
     return changed
+
+
+def retain_inherited(tx: Transaction, origin: Origin, package: Package, now: datetime) -> None:
+    """Copy to a package the inherited rules that one administrator cannot lower alone.
+
+    Call this before the package leaves its organization, so that leaving bypasses no vote.
+    """
+    parent, own = _applicable(tx, package.repository, package.name)
+    mapping = own.require_ci_mapping or parent.require_ci_mapping
+    changed = msgspec.structs.replace(own, require_ci_mapping=mapping)
+    if parent.approvals > own.approvals:
+        changed = _with_approvals(tx, changed, origin, parent.approvals)
+    if changed != own:
+        _save_change(tx, origin, changed, now)
+
+
+def _save_change(tx: Transaction, origin: Origin, rules: PublishingRules, now: datetime) -> None:
+    _store(tx, rules)
+    params = {"repository": rules.repository, "package": rules.package or None, **serialize(rules)}
+    organization = governing_organization(tx, rules.repository, rules.package)
+    audit.record(tx, origin, "publishing.change", params, now, organization=organization)
 
 
 def possible_approvers(view: View, repository: str, package: str) -> int:
     """Count the eligible approvers, including pending administrators."""
-    expected = pending_members.all_of(view, repository)
+    organization = governing_organization(view, repository, package)
+    expected = pending_members.all_of(view, organization) if organization else ()
     later = sum(row.role == "admin" for row in expected)
     return len(approvers(view, repository, package)) + later
 

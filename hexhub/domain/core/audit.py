@@ -24,8 +24,9 @@ from cluster import Transaction, View
 from hexhub.domain.core import events, numbering
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.budget import Budget
+from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Malformed
-from hexhub.schema import PUBLIC, AuditRecord, Author, Package, User
+from hexhub.schema import AuditRecord, Author, Package, User
 
 BATCH_MAX = 200
 PER_PAGE = 100
@@ -108,10 +109,11 @@ def record(
     """Record a change and queue it for webhooks. docs/webhooks.md lists actions and params.
 
     The record appears in the logs of the acting user (or `user`, before sign-in), of the affected
-    or acting organization, and of the package.
+    or acting organization, and of the package. A package's governing organization is the default:
+    pass `organization` if the change has already deleted the package's owners.
     """
-    if package is not None and package.repository != PUBLIC:
-        organization = package.repository
+    if package is not None and organization is None:
+        organization = governing_organization(tx, package.repository, package.name)
     if user and origin.actor.user and user != origin.actor.user.username:
         params = params | {"target_user": user}  # the `user` field names the actor
     moment = events.format_timestamp(now)

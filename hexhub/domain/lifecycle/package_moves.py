@@ -15,6 +15,7 @@ from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import advisories, owners, packages, publishing_rules, quotas
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.operations import batches, locks
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid, NotFound, StateConflict
@@ -156,6 +157,7 @@ def _switch(
     """The visible part of a move: the package, its settings and its grants."""
     package = tx.get(Package, repository, name)
     assert package is not None
+    former = governing_organization(tx, repository, name)
     dropped = [
         *_drop_publishers(tx, origin, package, target, now),
         *_drop_owners(tx, package, target),
@@ -181,7 +183,8 @@ def _switch(
         dropped,
     )
     params = {"package": audit_params.package(moved), "from": repository, "to": target}
-    audit.record(tx, origin, "package.move", params, now, package=package)
+    if former != governing_organization(tx, target, name):
+        audit.record(tx, origin, "package.move", params, now, package=package, organization=former)
     audit.record(tx, origin, "package.move", params, now, package=moved)
     return result
 

@@ -19,6 +19,7 @@ from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import packages, quotas
 from hexhub.domain.core import audit, audit_params, mail_queue, objects, validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.operations import batches, locks
 from hexhub.domain.publishing import releases
 from hexhub.domain.rules import upstream_names
@@ -138,6 +139,7 @@ def withdraw(
 ) -> None:
     """The visible part of a removal: reserve the name, and delete the package and its settings."""
     repository, name = package.repository, package.name
+    organization = governing_organization(tx, repository, name)
     _notify_owners(tx, package, "", reason, administrators, now)
     if tx.get(Package, repository, name) is not None:
         size = sum(row.size for row in tx.scan(Release, repository, name))
@@ -148,7 +150,9 @@ def withdraw(
     _reserve(tx, repository, name, "", reason, (), now)
     tx.mark_revocation()
     params = {"package": audit_params.package(package), "reason": reason}
-    audit.record(tx, origin, "package.remove", params, now, package=package)
+    audit.record(
+        tx, origin, "package.remove", params, now, package=package, organization=organization
+    )
 
 
 class RemovePackage(batches.Operation, frozen=True, kw_only=True):

@@ -19,6 +19,7 @@ from hexhub.domain.catalog import advisories, packages, quotas, resolver
 from hexhub.domain.core import audit, audit_params, mail_queue, objects
 from hexhub.domain.core.audit import OPERATOR, Origin, Params
 from hexhub.domain.core.budget import Budget
+from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.operations import batches
 from hexhub.domain.projects import release_usage
 from hexhub.domain.publishing import admission, secret_scans
@@ -155,7 +156,7 @@ def _record(tx: Transaction, origin: Origin, action: str, row: Retention, now: d
         "package": row.package or None,
         **serialize(row),
     }
-    organization = None if row.repository == PUBLIC else row.repository
+    organization = governing_organization(tx, row.repository, row.package)
     audit.record(tx, origin, action, params, now, organization=organization)
 
 

@@ -102,7 +102,7 @@ def check(view: View, submission: Submission) -> None:
 
 def bypassed_by_import(view: View, repository: str, name: str, settings: Settings) -> list[str]:
     """The active protections that an operator's import overrides, for the audit log."""
-    mode = publishing_rules.secret_scan(view, repository, settings.secret_scan)
+    mode = publishing_rules.secret_scan(view, repository, name, settings.secret_scan)
     active = {
         "approvals": publishing_rules.approvals(view, repository, name) > 0,
         "trusted_only": publishing_rules.trusted_only(view, repository, name),
@@ -231,8 +231,8 @@ def _check_quota(view: View, submission: Submission, package: Package | None) ->
 
 
 def _check_secrets(view: View, submission: Submission, _: Package | None) -> None:
-    repository, scan = submission.release.repository, submission.scan
-    if publishing_rules.secret_scan(view, repository, submission.settings.secret_scan) != "block":
+    release, scan, default = submission.release, submission.scan, submission.settings.secret_scan
+    if publishing_rules.secret_scan(view, release.repository, release.package, default) != "block":
         return
     if scan is not None and scan.found:
         raise Invalid({"files": secret_scans.blocked_message(scan.found)})

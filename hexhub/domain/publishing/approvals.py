@@ -22,6 +22,7 @@ from hexhub.domain.core import (
     audit,
     audit_params,
     cluster_version,
+    governance,
     mail_queue,
     objects,
     provenance,
@@ -52,6 +53,7 @@ BATCH_MAX = 50
 REASON_LENGTH_MAX = 1_000
 EXPIRED = "it was not approved within 30 days"
 BY_OWNERS = "only full owners and organization administrators can approve releases"
+BY_MEMBERS = "only members of the organization that owns the package can review its releases"
 BY_A_PERSON = "only a user can approve a release, not an organization key or a CI job"
 NO_DOCS = "none"
 """The docs checksum of a release without docs."""
@@ -214,11 +216,17 @@ def find_any(view: View, actor: Actor, repository: str, name: str, version: str)
     return releases.find(view, actor, repository, name, version)
 
 
+def list_stored(view: View, repository: str | None) -> Iterator[StagedRelease]:
+    """The staged releases of all repositories, or of one and its organization's public packages."""
+    prefixes = governance.key_prefixes(view, repository) if repository else [()]
+    return (row for prefix in prefixes for row in view.scan(StagedRelease, *prefix))
+
+
 def list_visible(
     view: View, actor: Actor, repository: str | None = None
 ) -> Iterator[StagedRelease]:
-    """The staged releases, in one repository or all, of packages that the actor may publish."""
-    rows = view.scan(StagedRelease, repository) if repository else view.scan(StagedRelease)
+    """Like `list_stored`, for the packages that the actor may publish."""
+    rows = list_stored(view, repository)
     return (
         current(view, row) for row in rows if _may_see(view, actor, row.repository, row.package)
     )
@@ -235,6 +243,8 @@ def approval_problem(view: View, actor: Actor, row: StagedRelease) -> str | None
         return BY_A_PERSON
     if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
         return BY_OWNERS
+    if permissions.is_outsider(view, actor, row.repository, row.package):
+        return BY_MEMBERS
     return _independence_problem(view, actor, row)
 
 
@@ -244,6 +254,8 @@ def rejection_problem(view: View, actor: Actor, row: StagedRelease) -> str | Non
         return BY_A_PERSON
     if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
         return "only full owners and organization administrators can reject releases"
+    if permissions.is_outsider(view, actor, row.repository, row.package):
+        return BY_MEMBERS
     return None
 
 
@@ -524,7 +536,7 @@ def _record(
     """Write to the actor's and the organization's audit log. A package's log can be public."""
     params: Params = audit_params.release(_as_package(row), row.release) | more
     params["release"] |= {"docs_checksum": docs_checksum(row), "docs_only": row.docs_only}
-    organization = None if row.repository == PUBLIC else row.repository
+    organization = governance.governing_organization(tx, row.repository, row.package)
     audit.record(tx, origin, action, params, now, organization=organization)
 
 

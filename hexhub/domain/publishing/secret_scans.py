@@ -14,6 +14,7 @@ from cluster import Transaction, View
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, audit_params, mail_queue
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.governance import governing_organization
 from hexhub.schema import PUBLIC, Package, Release, SecretFinding, SecretScan
 
 LISTED_MAX = 3
@@ -75,7 +76,7 @@ def publish(
     save_results(tx, [row])
     if not row.found:
         return
-    organization = None if package.repository == PUBLIC else package.repository
+    organization = governing_organization(tx, package.repository, package.name)
     params = audit_params.release(package, release) | {"found": len(row.found)}
     # Not in the package's audit log, which anyone can read for a public package.
     audit.record(tx, origin, "release.secrets", params, now, organization=organization)
@@ -83,7 +84,7 @@ def publish(
     values = {
         "package": package.name,
         "version": release.version,
-        "organization": organization or "",
+        "organization": "" if package.repository == PUBLIC else package.repository,
         "found": summarize(row.found),
     }
     mail_queue.queue_for_users(tx, owners or [package.repository], "secrets_found", values, now)

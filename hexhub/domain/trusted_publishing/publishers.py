@@ -22,6 +22,7 @@ from hexhub.domain.catalog import owners, publishing_rules
 from hexhub.domain.core import audit, audit_params, cluster_version, validation
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.projects import projects
 from hexhub.domain.trusted_publishing import ci_claims, issuers, job_scopes
 from hexhub.domain.trusted_publishing.ci_claims import ExpectedClaims
@@ -293,7 +294,7 @@ def save_restriction(
         cluster_version.require(tx, "0.2.0", "trusted_only for an unpublished package")
     publishing_rules.set_trusted_only(tx, repository, package, only, now)
     subject = audit_params.package(row) if row else {"name": package, "repository": repository}
-    organization = None if repository == PUBLIC else repository
+    organization = governing_organization(tx, repository, package)
     params = {"package": subject, "only": only}
     audit.record(tx, origin, "publisher.only", params, now, package=row, organization=organization)
 
@@ -415,13 +416,10 @@ def _owner_behind(view: View, actor: Actor, package: str) -> str | None:
 
 
 def _owner(view: View, repository: str, package: str) -> str:
-    """The organization of a private package, or a full owner of a public one. Raises Invalid."""
-    if repository != PUBLIC:
-        return f"org:{repository}"
+    """The governing organization of a package, or else a full owner. Raises Invalid."""
+    if organization := governing_organization(view, repository, package):
+        return f"org:{organization}"
     full = [row for row in view.scan(Owner, repository, package) if row.level == owners.FULL]
-    for row in full:
-        if view.get(Organization, row.username) is not None:
-            return f"org:{row.username}"
     if not full:
         raise Invalid({"package": "has no full owner"})
     return f"user:{full[0].username}"
@@ -460,5 +458,5 @@ def _audit(
         params | more,
         now,
         package=package,
-        organization=None if row.repository == PUBLIC else row.repository,
+        organization=governing_organization(tx, row.repository, row.package),
     )

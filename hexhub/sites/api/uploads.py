@@ -67,7 +67,8 @@ class UploadedPackage:
             self._asked = True
             with call.hub.store.view() as view:
                 usual = call.hub.access_settings.secret_scan
-                searched = publishing_rules.secret_scan(view, repository(call), usual) != "off"
+                # The name is not known yet. If its organization requires a scan, that runs later.
+                searched = publishing_rules.secret_scan(view, repository(call), "", usual) != "off"
             self._inspected = (
                 await call.hub.sandbox.inspection.read(data) if searched else _parse_inline(data)
             )

@@ -9,7 +9,7 @@ from hexhub.domain.publishing import approvals, secret_scans
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Package, Release, StagedRelease
+from hexhub.schema import Package, Release
 from hexhub.sites.operator.command_jobs import request_key
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import (
@@ -81,8 +81,7 @@ async def list_staged(call: Call) -> StreamResponse:
     """List releases awaiting approval, optionally in one `repository`."""
     wanted = call.query.get("repository")
     with call.hub.store.view() as view:
-        stored = view.scan(StagedRelease, wanted) if wanted else view.scan(StagedRelease)
-        rows = [approvals.current(view, row) for row in stored]
+        rows = [approvals.current(view, row) for row in approvals.list_stored(view, wanted)]
     return list_response(
         call,
         [

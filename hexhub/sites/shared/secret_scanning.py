@@ -38,7 +38,7 @@ class ScannedUpload:
         self._hub, self._spooled, self._account = hub, spooled, account
         with hub.store.view() as view:
             self._mode = publishing_rules.secret_scan(
-                view, repository, hub.access_settings.secret_scan
+                view, repository, candidate.name, hub.access_settings.secret_scan
             )
             self._ignore = publishing_rules.secret_scan_ignore(view, repository, candidate.name)
         if self._ignore:

@@ -14,6 +14,7 @@ from aiohttp.web import Response
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import approvals_eligibility, memberships, organizations, permissions
 from hexhub.domain.catalog import publishing_rules, quotas
+from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.http.call import Call
 from hexhub.schema import GroupRole, Owner
@@ -128,7 +129,8 @@ def check_owner_level(call: Call, repository: str, package: str, username: str, 
         owner = view.get(Owner, repository, package, username)
         if level == "full" or owner is None or owner.level != "full":
             return
-        stays_admin = organizations.role_of(view, repository, username) == "admin"
+        organization = governing_organization(view, repository, package) or repository
+        stays_admin = organizations.role_of(view, organization, username) == "admin"
         if stays_admin or not _manages(view, call, repository, package):
             return
         remaining = approvals_eligibility.approvers(view, repository, package) - {username}

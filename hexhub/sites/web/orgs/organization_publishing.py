@@ -9,6 +9,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import approvals_eligibility
 from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core import governance
 from hexhub.domain.publishing import secret_scans
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
@@ -51,7 +52,8 @@ async def _page(
     with call.hub.store.view() as view:
         rules = publishing_rules.get_rules(view, found.name)
         approvers = approvals_eligibility.approvers(view, found.name, "")
-        marked = list(secret_scans.flagged_scans(view, found.name))
+        prefixes = governance.key_prefixes(view, found.name)
+        marked = [row for prefix in prefixes for row in secret_scans.flagged_scans(view, *prefix)]
         values: dict[str, Any] = retention_form.template_context(view, found.name) | more
     return pages.page(
         "orgs/organization_publishing.html",

@@ -180,6 +180,7 @@ async def _manage(
     with call.hub.store.view() as view:
         return {
             "owners": _owners(view, package),
+            "protected_owner": owners.protected_owner(view, call.actor, package),
             "publishers": publishers.of_package(view, package.repository, package.name),
             "issuers": trusted_publishing_form.selectable_issuers(view),
             "approvers": approvals_eligibility.approvers(view, package.repository, package.name),
@@ -189,7 +190,9 @@ async def _manage(
                 view, call.actor, package.repository, package.name, "full"
             ),
             "rules": publishing_rules.get_rules(view, package.repository, package.name),
-            "approvals": _approvals(publishing_rules.get_rules(view, package.repository).approvals),
+            "approvals": _approvals(
+                publishing_rules.inherited(view, package.repository, package.name).approvals
+            ),
             **retention_form.template_context(view, package.repository, package.name),
             "exempt": secret_scans.EXEMPT.format(file="test/fixtures/**"),
         }
