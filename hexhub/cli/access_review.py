@@ -9,7 +9,7 @@ from hexhub.cli.node import format_table
 
 SECTIONS = {
     "organizations": ("Organizations", ("name", "role", "groups")),
-    "packages": ("Owned packages", ("name", "level", "through")),
+    "packages": ("Owned packages", ("name", "level", "through", "command")),
     "keys": ("Personal API keys", ("name", "permissions", "last_used_at", "expires_at")),
     "sessions": ("Sessions", ("kind", "name", "expires_at")),
     "approvals": ("Approvals of staged releases", ("package", "version")),
@@ -30,7 +30,7 @@ def format_report(report: dict[str, Any]) -> str:
     if report["state"] != "active":
         parts.append("Roles and personal keys give no access. The grants below still work.")
     for section, (title, fields) in SECTIONS.items():
-        rows = [tuple(_cell(field, row[field]) for field in fields) for row in report[section]]
+        rows = [tuple(_cell(field, row.get(field)) for field in fields) for row in report[section]]
         headings = tuple(HEADINGS.get(field, field.upper()) for field in fields)
         parts.append(f"{title}\n{format_table(rows, headings)}" if rows else f"{title}: none")
     return "\n\n".join(parts)

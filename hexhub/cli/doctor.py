@@ -64,6 +64,7 @@ def _check_hub(options: Options) -> Iterator[Finding]:
         ("keys", checks_network.check_signing_key),
         ("keys", check_organization_keys),
         ("grants", check_grants),
+        ("packages", check_public_packages),
         ("administrators", check_administrators),
         ("sso", checks_sso.check_deprovisioning),
         ("encryption", checks_sso.check_encrypted_values),
@@ -117,6 +118,31 @@ def check_grants(options: Options) -> Iterator[Finding]:
         owner = f" of {grant['organization']}" if grant["organization"] else ""
         problem = f'{grant["kind"]} "{grant["name"]}"{owner} {grant["reason"]}'
         yield Finding("grants", "note", problem, f"replace or remove it: {grant['command']}")
+
+
+def check_public_packages(options: Options) -> Iterator[Finding]:
+    """Report public packages that follow an organization's rules, or that a non-member owns."""
+    try:
+        rows = options.request("GET", "/packages/review")
+    except Failed as error:
+        if error.exit_code != NOT_FOUND:
+            raise
+        yield Finding("packages", "note", "not checked: the node runs a release before 0.5.0")
+        return
+    for row in rows:
+        name = row["organization"]
+        if row["rules"]:
+            said = (
+                f"since 0.5.0, the publishing rules of {name} ({', '.join(row['rules'])}) also "
+                f"apply to its public packages: {', '.join(row['packages'])}"
+            )
+            yield Finding("packages", "note", said, f"to review them: hexhub org publishing {name}")
+        for owner in row["non_member_owners"]:
+            said = (
+                f"{owner['username']} is not a member of {name}, but can publish its package "
+                f"{owner['package']} as a direct owner"
+            )
+            yield Finding("packages", "note", said, f"if unintended: {owner['command']}")
 
 
 def check_administrators(options: Options) -> Iterator[Finding]:

@@ -84,6 +84,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "package reject": ("acme/core 1.2.0 --reason 'Missing changelog'",),
     "package release": ("'acme_*'",),
     "package remove": ("acme/core 1.2.0 --reason 'Leaked credentials'",),
+    "package remove-owner": ("hexpm/acorn olaf",),
     "package reserve": ("'acme_*'",),
     "package scan": ("acme/core", "--all --detach"),
     "policy delete": ("acme strict",),

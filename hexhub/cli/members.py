@@ -64,7 +64,8 @@ def set_role(options: Options, organization: str, username: str, role: str, as_j
 def remove(options: Options, organization: str, username: str, as_json: bool) -> None:
     """Remove a member.
 
-    Cancels their invitations and approvals, and lists their remaining grants.
+    Cancels their invitations and approvals, and lists their remaining grants and the
+    organization's public packages that they still own.
     """
     path = f"/orgs/{quote_segment(organization)}/members/{quote_segment(username)}"
     value = options.request("DELETE", path)
@@ -76,6 +77,9 @@ def remove(options: Options, organization: str, username: str, as_json: bool) ->
     if commands:
         text += f"; grants that {username} created still work. To remove them:"
         text += "".join(f"\n  {for_terminal(with_hub(command))}" for command in commands)
+    if owned := value.get("remaining_ownerships"):
+        text += f"\n{username} can still publish public packages of {organization} as a direct owner. To remove the owner:"
+        text += "".join(f"\n  {for_terminal(with_hub(each['command']))}" for each in owned)
     for kind in ("invitations", "approvals"):
         if canceled := value.get(f"canceled_{kind}"):
             text += f"\nCanceled {kind}: {for_terminal(', '.join(canceled))}"

@@ -1,4 +1,4 @@
-"""Commands that move packages, or permanently remove packages and organizations."""
+"""Commands that move packages, or remove packages, owners and organizations."""
 
 from __future__ import annotations
 
@@ -64,6 +64,17 @@ def show_removal(value: dict[str, Any], as_json: bool) -> None:
     if problem := value.get("erasure_problem"):
         warning = f"its files are not deleted yet, because {problem}. See `hexhub doctor`."
         click.echo(f"hexhub: warning: {warning}", err=True)
+
+
+@package.command("remove-owner")
+@click.argument("package_name", metavar="REPOSITORY/NAME")
+@click.argument("username")
+@as_json
+@click.pass_obj
+def package_remove_owner(options: Options, package_name: str, username: str, as_json: bool) -> None:
+    """Remove an owner of a package."""
+    value = options.request("DELETE", f"{_path(package_name)}/owners/{quote_segment(username)}")
+    show(value, as_json, f"Removed {username} from the owners of {package_name}")
 
 
 @package.command("move")

@@ -52,6 +52,8 @@ async def change_owners(site: Site) -> None:
     await site.api("DELETE", f"{PACKAGE}/owners/{BUSY}")
     await site.form(f"{MANAGE}/owner", {"who": BUSY, "level": "full"})
     await site.form(f"{MANAGE}/disown", {"who": BUSY})
+    await site.api("PUT", f"{PACKAGE}/owners/{BUSY}", {})
+    await site.operator("DELETE", f"{PACKAGE}/owners/{BUSY}")
 
 
 async def retire(site: Site) -> None:

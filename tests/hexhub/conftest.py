@@ -9,6 +9,7 @@ import pytest
 import pytest_asyncio
 
 from tests.hexhub import hubs, mirrors
+from tests.hexhub.governed import GovernedPackage
 from tests.hexhub.hubs import FACES, Person, TestHub
 from tests.hexhub.mirrors import Pair
 
@@ -61,6 +62,12 @@ async def hub(tmp_path: Path, face: str) -> AsyncIterator[TestHub]:
 async def mara(hub: TestHub) -> Person:
     """A user with a key for the API and all repositories."""
     return await hub.user("mara")
+
+
+@pytest.fixture
+def core(request: pytest.FixtureRequest) -> GovernedPackage:
+    """A package of acme. It is private unless a mark of `governed.py` selects otherwise."""
+    return GovernedPackage(getattr(request, "param", "acme"))
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

@@ -5,16 +5,37 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from cluster import Transaction
+from cluster import Transaction, View
 from hexhub.domain.accounts import approvals_eligibility, grant_kinds
 from hexhub.domain.accounts.grant_kinds import CANCELED, REPORTED, Entry
 from hexhub.domain.accounts.grants import HUB, Grant
 from hexhub.domain.core import audit, mail_queue
 from hexhub.domain.core.audit import Origin
-from hexhub.schema import FormerMember, Invitation, Link, Membership, Publisher, User
+from hexhub.domain.core.governance import governing_organization
+from hexhub.formats.shell import quote_argument
+from hexhub.schema import PUBLIC, FormerMember, Invitation, Link, Membership, Owner, Publisher, User
 
 LISTED_MAX = 50
 """Grants listed in one email or audit record, so that the transaction stays small."""
+COMMANDS_SHOWN = 3
+"""Commands in a message that must fit in a response header."""
+
+
+@dataclass(frozen=True, slots=True)
+class Ownership:
+    """A non-member's direct ownership of an organization's public package. `command` ends it."""
+
+    package: str
+    username: str
+    level: str
+    command: str
+
+    @classmethod
+    def from_owner(cls, row: Owner) -> Ownership:
+        """Describe an owner row."""
+        package = f"{row.repository}/{row.package}"
+        arguments = " ".join(map(quote_argument, (package, row.username)))
+        return cls(package, row.username, row.level, f"hexhub package remove-owner {arguments}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +46,8 @@ class Report:
     approvals: tuple[str, ...] = ()
     remaining: tuple[Grant, ...] = ()
     password_links: tuple[str, ...] = ()
+    ownerships: tuple[Ownership, ...] = ()
+    """Reported but not deleted, so that a directory's mistake stays reversible."""
     not_removed: str | None = None
     """Why a request to remove a member did not end a membership. Callers must show this."""
 
@@ -32,6 +55,34 @@ class Report:
     def key_names(self) -> list[str]:
         """The names of the API keys that the offboarded user created and that still work."""
         return [grant.name for grant in self.remaining if grant.kind == "key"]
+
+    @property
+    def ownership_warning(self) -> str:
+        """A short warning about `ownerships`, or an empty string."""
+        if not self.ownerships:
+            return ""
+        commands = [each.command for each in self.ownerships[:COMMANDS_SHOWN]]
+        if more := len(self.ownerships) - len(commands):
+            commands.append(f"and {more} more, which hexhub doctor lists")
+        return (
+            f"{self.ownerships[0].username} still owns public packages of the organization. "
+            f"Remove the owner on each package's Manage tab, or run: {'; '.join(commands)}"
+        )
+
+
+def remaining_ownerships(view: View, username: str, organization: str) -> tuple[Ownership, ...]:
+    """Return the organization's public packages that a non-member owns directly."""
+    rows = list(view.find(Owner, "user", username, PUBLIC))
+    if not rows or view.get(Membership, organization, username) is not None:
+        return ()
+    # Two index scans, so that a transaction does not read the owners of unrelated packages.
+    owned = {row.package for row in view.find(Owner, "user", organization, PUBLIC)}
+    return tuple(
+        Ownership.from_owner(row)
+        for row in rows
+        if row.package in owned
+        and governing_organization(view, PUBLIC, row.package) == organization
+    )
 
 
 def offboard(
@@ -61,6 +112,7 @@ def offboard(
         tuple(each for report in reports for each in report.approvals),
         tuple(each for report in reports for each in report.remaining),
         tuple(each for report in reports for each in report.password_links),
+        tuple(each for report in reports for each in report.ownerships),
     )
 
 
@@ -82,6 +134,7 @@ def _offboard_from(
         _cancel_approvals(tx, username, organization),
         tuple(entry.grant for entry in created if _keeps_working(entry)),
         tuple(row.username for row in canceled if isinstance(row, Link)),
+        remaining_ownerships(tx, username, organization) if organization else (),
     )
     if report != Report():
         _announce(tx, origin, username, organization, report, now)
@@ -97,20 +150,22 @@ def _keeps_working(entry: Entry) -> bool:
 def _announce(
     tx: Transaction, origin: Origin, username: str, organization: str, report: Report, now: datetime
 ) -> None:
-    listed = [grant.label for grant in report.remaining[:LISTED_MAX]]
-    if len(report.remaining) > LISTED_MAX:
-        listed.append(f"and {len(report.remaining) - LISTED_MAX} more")
+    listed = _truncate([grant.label for grant in report.remaining])
+    owned = _truncate([each.package for each in report.ownerships])
     params = {
         "username": username,
         "canceled_invitations": len(report.invitations),
         "canceled_approvals": len(report.approvals),
         "canceled_password_links": len(report.password_links),
         "remaining": listed,
+        "remaining_ownerships": owned,
     }
     audit.record(tx, origin, "user.offboard", params, now, organization=organization or None)
-    if not listed:
+    if not listed and not owned:
         return
     values = {"organization": organization, "username": username, "name": ", ".join(listed)}
+    commands = _truncate([each.command for each in report.ownerships])
+    values |= {f"line{n:02}": command for n, command in enumerate(commands)}
     recipients = [organization]
     if organization == HUB:
         values |= {"organization": "the hub", "hub": "yes"}
@@ -118,6 +173,11 @@ def _announce(
     mail_queue.queue_for_users(
         tx, recipients, "member_keys_left", values, now, about=[organization]
     )
+
+
+def _truncate(items: list[str]) -> list[str]:
+    more = len(items) - LISTED_MAX
+    return [*items[:LISTED_MAX], f"and {more} more"] if more > 0 else items
 
 
 def _received_invitations(tx: Transaction, username: str, organization: str) -> list[Invitation]:

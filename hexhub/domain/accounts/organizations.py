@@ -231,7 +231,9 @@ def remove_member(
     if (former := tx.get(FormerMember, name, user.username)) is not None:
         tx.delete(former)
         revoke_access(tx, origin, user.username, name, now)
-        return offboarding.Report()
+        return offboarding.Report(
+            ownerships=offboarding.remaining_ownerships(tx, user.username, name)
+        )
     if _has_one_member(tx, name, user.username):
         raise InvalidAsText("cannot remove last member")
     if member is None:

@@ -1,6 +1,6 @@
 """Access reviews: what one user can reach or has granted, and the grants that need attention.
 
-Both reports scan whole tables, so callers run them on a thread.
+The reports scan whole tables, so callers run them on a thread.
 """
 
 from __future__ import annotations
@@ -14,7 +14,10 @@ from cluster import View
 from hexhub.domain.accounts import grant_kinds, grants, invitations, organizations, users
 from hexhub.domain.accounts.grant_kinds import Entry
 from hexhub.domain.accounts.grants import Grant
+from hexhub.domain.accounts.offboarding import Ownership
 from hexhub.domain.auth import job_keys, key_permissions, keys
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core import governance
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.schema import (
     PUBLIC,
@@ -25,6 +28,7 @@ from hexhub.schema import (
     KeyUse,
     Link,
     Membership,
+    Organization,
     Owner,
     Publisher,
     Session,
@@ -81,11 +85,57 @@ def _membership(view: View, row: Membership) -> dict[str, object]:
 def _packages(view: View, username: str, members: list[Membership]) -> Iterator[dict[str, object]]:
     """The packages that a user owns, and the public ones that their organizations own."""
     for row in view.find(Owner, "user", username):
-        yield {"name": f"{row.repository}/{row.package}", "level": row.level, "through": None}
+        organization = governance.governing_organization(view, row.repository, row.package)
+        yield {
+            "name": f"{row.repository}/{row.package}",
+            "level": row.level,
+            "through": None,
+            "command": Ownership.from_owner(row).command
+            if _is_outside(view, row, organization)
+            else None,
+        }
     for member in members:
         if level := {"write": "maintainer", "admin": "full"}.get(member.role):
-            for row in view.find(Owner, "user", member.organization, PUBLIC):
-                yield {"name": f"{PUBLIC}/{row.package}", "level": level, "through": row.username}
+            for name in governance.list_public_packages(view, member.organization):
+                yield {
+                    "name": f"{PUBLIC}/{name}",
+                    "level": level,
+                    "through": member.organization,
+                    "command": None,
+                }
+
+
+def _is_outside(view: View, row: Owner, organization: str | None) -> bool:
+    """Whether the owner of a public package is not a member of its governing organization."""
+    if row.repository != PUBLIC or organization is None or organization == row.username:
+        return False
+    return view.get(Membership, organization, row.username) is None
+
+
+def of_public_packages(view: View) -> list[dict[str, object]]:
+    """For each organization with public packages: their inherited rules and non-member owners."""
+    found: list[dict[str, object]] = []
+    for organization in (row.name for row in view.scan(Organization)):
+        if not (names := governance.list_public_packages(view, organization)):
+            continue
+        rules = publishing_rules.get_rules(view, organization)
+        enabled = {
+            "approvals": rules.approvals,
+            "secret_scan": rules.secret_scan in ("warn", "block"),
+            "secret_scan_ignore": rules.secret_scan_ignore,
+            "require_ci_mapping": rules.require_ci_mapping,
+        }
+        owners = (row for name in names for row in view.scan(Owner, PUBLIC, name))
+        outside = (row for row in owners if _is_outside(view, row, organization))
+        found.append(
+            {
+                "organization": organization,
+                "packages": [f"{PUBLIC}/{name}" for name in names],
+                "rules": [rule for rule, value in enabled.items() if value],
+                "non_member_owners": [asdict(Ownership.from_owner(row)) for row in outside],
+            }
+        )
+    return found
 
 
 def _key(view: View, key: Key) -> dict[str, object]:

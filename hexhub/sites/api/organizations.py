@@ -137,4 +137,6 @@ async def remove(call: Call) -> StreamResponse:
         names = ", ".join(f"{grant.kind} {grant.name}" for grant in report.remaining)
         hint = f"Created by {who} and still active: {names[:HINT_LENGTH_MAX]}"
         call.message = responses.quoted_message(hint)
+    if report.ownerships:
+        responses.prepend_message(call, report.ownership_warning)
     return responses.empty()

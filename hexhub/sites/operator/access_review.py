@@ -26,6 +26,13 @@ async def user_access(call: Call) -> StreamResponse:
     return json_response(await access_review.of_user(call, call.path["name"]))
 
 
+@routes.get("/packages/review", allow=READ)
+@Spec(paginated=True)
+async def packages_to_review(call: Call) -> StreamResponse:
+    """List each organization's public packages, their rules and their non-member owners."""
+    return list_response(call, await access_review.of_public_packages(call))
+
+
 @routes.get("/grants/review", allow=READ)
 @Spec(paginated=True)
 async def grants_to_review(call: Call) -> StreamResponse:

@@ -101,5 +101,6 @@ async def remove(call: Call) -> StreamResponse:
             "canceled_invitations": report.invitations,
             "canceled_approvals": report.approvals,
             "remaining_grants": [asdict(grant) for grant in report.remaining],
+            "remaining_ownerships": [asdict(each) for each in report.ownerships],
         }
     )

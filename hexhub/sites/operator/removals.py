@@ -99,6 +99,16 @@ async def remove_package(call: Call) -> StreamResponse:
     return json_response({"repository": repository, "name": name} | _erasure(call))
 
 
+@routes.delete(f"{PACKAGE}/owners/{{who}}", allow=WRITE)
+async def remove_owner(call: Call) -> StreamResponse:
+    """Remove an owner of a package."""
+    repository, name, who = call.path["repository"], call.path["name"], call.path["who"]
+    await call.hub.store.revoke(
+        owners.remove, operator_origin(call), repository, name, who, call.now
+    )
+    return json_response({"repository": repository, "name": name, "username": who})
+
+
 @routes.post(f"{PACKAGE}/move", allow=WRITE)
 @Spec(body={"to": str})
 async def move(call: Call) -> StreamResponse:

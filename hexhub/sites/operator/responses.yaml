@@ -13,6 +13,7 @@ shared:
     created_at: time, used_at: time|null}
   grant: &grant {kind: str, organization: str, name: str, created_by: str, created_at: time,
     command: str}
+  ownership: &ownership {package: str, username: str, level: str, command: str}
   acceptance: &acceptance {organization: str, project: str|null, advisory: str, reason: str,
     expires_on: str, expired: bool, accepted_by: str, accepted_at: time}
   hook: &hook {id: str, address: str, format: str, events: [str], active: bool,
@@ -61,9 +62,12 @@ shared:
 
 routes:
   GET /users/{name}/access: {username: str, state: str, admin: bool, organizations: [{name: str,
-    role: str, groups: [str]}], packages: [{name: str, level: str, through: str|null}],
+    role: str, groups: [str]}], packages: [{name: str, level: str, through: str|null,
+    command: str|null}],
     keys: [{name: str, permissions: [str], last_used_at: time|null, expires_at: time|null}],
     sessions: [{kind: str, name: str|null, expires_at: time}], approvals: array, grants: [*grant]}
+  GET /packages/review: [{organization: str, packages: [str], rules: [str],
+    non_member_owners: [*ownership]}]
   GET /grants/review: [{<<: *grant, reason: str}]
   POST /users: {user: *user, link: str|null, link_signs_in: bool}
   GET /users: [*user]
@@ -159,7 +163,8 @@ routes:
   POST /orgs/{organization}/members: *member
   POST /orgs/{organization}/members/{who}: *member
   DELETE /orgs/{organization}/members/{who}: {username: str, not_removed: str|null, keys_left: [str],
-    canceled_invitations: [str], canceled_approvals: [str], remaining_grants: [*grant]}
+    canceled_invitations: [str], canceled_approvals: [str], remaining_grants: [*grant],
+    remaining_ownerships: [*ownership]}
   POST /mirror/fetch: [*file_result]
   POST /mirror/lists: [*file_result]
   GET /mirror/kept: [*cached_file]
@@ -242,6 +247,8 @@ routes:
   GET /repos/{repository}/packages/{name}/versions: [str]
   POST /repos/{repository}/packages/{name}/remove: {repository: str, name: str,
     erasure_problem~: str}
+  DELETE /repos/{repository}/packages/{name}/owners/{who}: {repository: str, name: str,
+    username: str}
   POST /repos/{repository}/packages/{name}/move: {repository: str, name: str, owners: [str],
     publishers: [str], dropped: [str]}
   POST /repos/{repository}/packages/{name}/releases/{version}/remove: {repository: str, name: str,

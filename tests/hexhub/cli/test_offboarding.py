@@ -15,9 +15,11 @@ from hexhub.domain.core import audit
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import group_roles
-from hexhub.schema import Delivery, Hook, Invitation, Mail, StagedRelease
+from hexhub.mail.text import render_email
+from hexhub.schema import AuditRecord, Delivery, Hook, Invitation, Mail, StagedRelease
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
+from tests.hexhub.governed import private_and_public
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.hexhub.sites.api.test_secret_scan import WITH_SECRET
@@ -29,18 +31,19 @@ INVITED = {"email": "home@example.net", "role": "admin"}
 
 
 @pytest.fixture
-async def node(tmp_path):
+async def node(tmp_path, core):
     """A hub where vera, an administrator of acme, has created one grant of each kind."""
     async with operated(tmp_path, hexhub_hook_hosts="127.0.0.1", secret_scan="warn") as node:
         hub = node.hub
         node.mara = await hub.user("mara", admin=True, password=PASSWORD)
         vera = await hub.user("vera")
         await hub.organization("acme", node.mara, vera="admin")
+        await core.create(node.mara, "0.0.1")
         requests = {
             f"{ORG}/keys": {"name": "<b>ci", "permissions": [{"domain": "organization"}]},
             f"{ORG}/invitations": INVITED,
             f"{ORG}/hooks": {"url": f"{hub.url}/receiver", "events": ["release.retire"]},
-            "/api/repos/acme/packages/core/publishers": {
+            f"{core.api}/publishers": {
                 "issuer": "github",
                 "claims": {"repository": "vera/core"},
             },
@@ -66,9 +69,9 @@ async def link_works(node, link):
     return (await Browser(node.hub).get(link.removeprefix(node.hub.hub.url))).status == 200
 
 
-async def review(node):
+async def review(node, about="grants"):
     findings = json.loads((await node("doctor", "--json")).out)["findings"]
-    return [each for each in findings if each["about"] == "grants"]
+    return [each for each in findings if each["about"] == about]
 
 
 @pytest.mark.parametrize(
@@ -81,11 +84,12 @@ async def review(node):
     ],
     ids=lambda departure: departure[0].__name__,
 )
-async def test_every_departure_offboards(node, departure):
+@private_and_public
+async def test_every_departure_offboards(node, departure, core):
     await node.key.post(f"{ORG}/invitations", INVITED | {"email": "by-key@example.net"})
     await node.mara.post(f"{ORG}/invitations", INVITED | {"email": "kept@example.net"})
     await operate(node, publishing_rules.change, "acme", "", {"approvals": 1})
-    await node.mara.publish(package("core"), repository="acme")
+    await node.mara.publish(package("core"), repository=core.repository)
     approved = msgspec.structs.replace(*rows(node, StagedRelease), approvals=("vera",), needed=2)
     await node.hub.hub.store.transact(lambda tx: tx.put(approved))
 
@@ -112,6 +116,7 @@ async def test_an_invitation_needs_its_senders_current_authority(node):
     assert (await node.mara.get(f"{ORG}/invitations")).value == []
 
 
+@private_and_public
 async def test_doctor_lists_remaining_grants_until_the_printed_commands_are_run(node):
     assert await review(node) == []
     removed = await node("org", "member", "remove", "acme", "vera")
@@ -287,3 +292,58 @@ async def test_email_about_a_private_package_bypasses_a_departed_owner(node, dep
         ("vera", "secrets_found"),
         ("vera", "owner_added"),
     }
+
+
+@private_and_public
+@pytest.mark.parametrize("way", ["command", "api", "page", "admin page", "group"])
+async def test_removing_a_member_ends_or_reports_their_ownership(node, core, way):
+    hub, command = node.hub.hub, "hexhub package remove-owner hexpm/core olaf"
+    olaf = await node.hub.user("olaf")
+    await olaf.publish(package("personal"))
+    if way == "group":
+        await operate(node, group_roles.put, "staff", "acme", "write")
+        await hub.store.transact(group_roles.apply, "olaf", ["staff"], "scim", hub.now())
+    else:
+        await operate(node, organizations.add_member, "acme", "olaf", "write")
+    assert (await node.mara.put(f"{core.api}/owners/olaf", {})).status == 204
+    assert await review(node, "packages") == []
+
+    if way == "command":
+        output = (await node("org", "member", "remove", "acme", "olaf")).out
+    elif way == "api":
+        output = (await node.mara.delete(f"{ORG}/members/olaf")).headers.get("x-hex-message", "")
+    elif way == "group":
+        await hub.store.transact(group_roles.apply, "olaf", [], "scim", hub.now())
+        sent = [row for row in rows(node, Mail) if row.template == "member_keys_left"]
+        output = "".join(render_email(row.template, row.values, hub.url).text for row in sent)
+    else:
+        browser = Browser(node.hub)
+        await browser.sign_in("mara", PASSWORD)
+        csrf = (await browser.get("/admin/users")).form("/admin/users/new").fields["csrf"]
+        path = "/orgs/acme/members/olaf" if way == "page" else "/admin/organizations/acme/members"
+        done = await browser.post(path, {"csrf": csrf, "who": "olaf", "role": ""})
+        output = (await browser.get(done.location)).text
+
+    assert (command in output) is core.is_public
+    assert "personal" not in output
+    if core.is_public:
+        (event,) = [row for row in rows(node, AuditRecord) if row.action == "user.offboard"]
+        assert (event.organization, event.params["remaining_ownerships"]) == (
+            "acme",
+            ["hexpm/core"],
+        )
+        assert command in (await node("user", "access", "olaf")).out
+        (note,) = await review(node, "packages")
+        assert (note["level"], command in note["fix"]) == ("note", True)
+        assert (await core.publish(olaf, package("core", "1.1.0"))).status == 201
+        assert (await node(*command.split()[1:])).code == 0
+    assert (await core.publish(olaf, package("core", "1.2.0"))).status in (403, 404)
+    assert await review(node, "packages") == []
+
+
+@private_and_public
+async def test_doctor_lists_the_public_packages_that_inherit_rules(node, core):
+    await operate(node, publishing_rules.change, "acme", "", {"approvals": 1})
+    notes = [each["said"] for each in await review(node, "packages")]
+    expected = "since 0.5.0, the publishing rules of acme (approvals) also apply to its public packages: hexpm/core"
+    assert notes == ([expected] if core.is_public else [])

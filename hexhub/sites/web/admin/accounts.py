@@ -204,6 +204,9 @@ async def put_member(call: Call) -> StreamResponse:
             report = await store.revoke(organizations.remove_member, origin, name, who, now)
             if report.not_removed:
                 return _render_organizations(call, wrong=report.not_removed)
+            if report.ownerships:
+                message = f"Member removed. {report.ownership_warning}"
+                return pages.redirect("/admin/organizations", message=message)
         elif there:
             member = await store.revoke(organizations.set_role, origin, name, who, role, now)
             if member.role != role:

@@ -266,6 +266,7 @@ async def change_member(call: Call) -> StreamResponse:
     lockouts.check_member_role(call, found.name, who, role)
     revoke = call.hub.store.revoke
     left: list[str] = []
+    warning = ""
     try:
         if role:
             member = await revoke(
@@ -280,15 +281,15 @@ async def change_member(call: Call) -> StreamResponse:
             )
             if report.not_removed:
                 return await _page(call, tab="members", wrong=report.not_removed)
-            left = report.key_names
+            left, warning = report.key_names, report.ownership_warning
     except Invalid as error:
         wrong = form_errors.format_error(error.errors)
         return await _page(call, tab="members", wrong=wrong, status=422)
     if not role and who == call.actor.name:
-        return pages.redirect("/orgs", message=f"You left {found.name}.")
+        return pages.redirect("/orgs", message=f"You left {found.name}. {warning}".strip())
     return pages.redirect(
         f"/orgs/{found.name}?show={'keys' if left else 'members'}",
-        message="Role changed." if role else "Member removed.",
+        message="Role changed." if role else f"Member removed. {warning}".strip(),
     )
 
 

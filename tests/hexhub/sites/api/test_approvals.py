@@ -9,23 +9,25 @@ from datetime import timedelta
 import msgspec
 import pytest
 
-from hexhub.domain.accounts import organizations
+from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.publishing import approvals
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.schema import (
+    Mail,
     Membership,
     Release,
     StagedRelease,
     User,
 )
 from tests.hexhub.browser import Browser
+from tests.hexhub.governed import only_public, private_and_public
 from tests.hexhub.grants import code, second_factor
 from tests.hexhub.hubs import AGENT, Answer, Person, TestHub
 from tests.hexhub.packages import Requirement, docs, package
-from tests.hexhub.sites.api.test_trusted_publishing import PUBLISHERS, Job, operate
+from tests.hexhub.sites.api.test_trusted_publishing import Job, operate
 from tests.support.issuer import issuing
 from tests.support.packages import tarball
 
@@ -63,11 +65,11 @@ async def olaf(hub: TestHub) -> Approver:
 
 
 @pytest.fixture
-async def mara(hub: TestHub, olaf: Approver) -> Person:
+async def mara(hub: TestHub, olaf: Approver, core) -> Person:
     """She and olaf administer acme, where core 1.0.0 is published and each further release approved."""
     mara = await hub.user("mara", password=PASSWORD)
     await hub.organization("acme", mara, olaf="admin")
-    assert (await mara.publish(package("core", "1.0.0"), repository="acme")).status == 201
+    await core.create(mara)
     await ask(hub, 1)
     return mara
 
@@ -125,10 +127,13 @@ async def test_a_release_is_nowhere_until_somebody_approves_it(
     assert again.status == 409
 
 
-async def test_old_clients_get_no_message_that_crashes_them(hub: TestHub, mara: Person) -> None:
+@private_and_public
+async def test_old_clients_get_no_message_that_crashes_them(
+    hub: TestHub, mara: Person, core
+) -> None:
     for version, agent in (("2.0.0", "hex/2.1.0"), ("2.0.1", "hex/2.4.2"), ("2.0.2", AGENT)):
         answer = await mara.post(
-            "/api/repos/acme/publish",
+            f"/api/repos/{core.repository}/publish",
             data=package("core", version),
             headers={"User-Agent": agent},
         )
@@ -136,34 +141,41 @@ async def test_old_clients_get_no_message_that_crashes_them(hub: TestHub, mara: 
         assert ("X-Hex-Message" in answer.headers) is (agent == AGENT)
 
 
+@private_and_public
 async def test_who_published_it_does_not_approve_it(
-    hub: TestHub, mara: Person, olaf: Approver
+    hub: TestHub, mara: Person, olaf: Approver, core
 ) -> None:
-    await olaf.person.publish(package("core", "1.1.0"), repository="acme")
-    refused = await olaf(CORE)
+    await olaf.person.publish(package("core", "1.1.0"), repository=core.repository)
+    refused = await olaf(f"{core.api}/releases/1.1.0")
     assert (refused.status, "another person" in refused.value["message"]) == (403, True)
     key = await hub.key("acme", "api", "organization", organization=True)
-    assert (await key.post(f"{CORE}/approve", {})).status == 403
-    assert (await mara.post(f"{CORE}/approve", {})).status == 403  # she has no second factor
+    assert (await key.post(f"{core.api}/releases/1.1.0/approve", {})).status == 403
+    assert (
+        await mara.post(f"{core.api}/releases/1.1.0/approve", {})
+    ).status == 403  # she has no second factor
     stranger, writer = await approver(hub, "stranger"), await approver(hub, "writer")
-    assert (await stranger(CORE)).status == 404
+    assert (await stranger(f"{core.api}/releases/1.1.0")).status == (403 if core.is_public else 404)
     add = organizations.add_member
     await hub.hub.store.transact(add, OPERATOR, "acme", "writer", "write", hub.hub.now())
     for act in ("approve", "reject"):
-        refused = await writer(CORE, act, reason="no")
-        assert (refused.status, refused.value["message"]) == (403, approvals.BY_OWNERS)
+        refused = await writer(f"{core.api}/releases/1.1.0", act, reason="no")
+        expected = permissions.NOT_ALLOWED if core.is_public else approvals.BY_OWNERS
+        assert (refused.status, refused.value["message"]) == (403, expected)
 
 
+@private_and_public
 async def test_publisher_creator_and_run_starter_cannot_approve(
-    hub: TestHub, mara: Person, olaf: Approver
+    hub: TestHub, mara: Person, olaf: Approver, core
 ) -> None:
     async with issuing() as issuer:
         await operate(hub, issuers.add, "ci", issuer.url, "github")
-        await mara.post(PUBLISHERS, {"issuer": "ci", "claims": {"repository": "Acme/core"}})
+        await mara.post(
+            f"{core.api}/publishers", {"issuer": "ci", "claims": {"repository": "Acme/core"}}
+        )
         job = await Job(hub, issuer).key(actor="Olaf-K")
-    assert (await job.publish(package("core", "1.1.0"), repository="acme")).status == 201
+    assert (await job.publish(package("core", "1.1.0"), repository=core.repository)).status == 201
     with hub.hub.store.view() as view:
-        row = approvals.find(view, "acme", "core", "1.1.0")
+        row = approvals.find(view, core.repository, "core", "1.1.0")
         assert row.closed_to == ("mara",)
         user = view.get(User, "olaf")
         assert user is not None
@@ -174,31 +186,37 @@ async def test_publisher_creator_and_run_starter_cannot_approve(
 
 
 @pytest.mark.parametrize("exchanged", [False, True])
-async def test_key_creator_cannot_approve(hub, mara, olaf, exchanged):
+@private_and_public
+async def test_key_creator_cannot_approve(hub, mara, olaf, exchanged, core):
     secret = (await olaf.person.post("/api/orgs/acme/keys", {"name": "ci"})).value["secret"]
     if exchanged:
         body = {"grant_type": "client_credentials", "client_secret": secret, "scope": "api"}
         body["client_id"] = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
         secret = "Bearer " + (await hub.nobody.post("/api/oauth/token", body)).value["access_token"]
-    answer = await Person(hub, None, secret).publish(package("core", "1.1.0"), repository="acme")
+    answer = await Person(hub, None, secret).publish(
+        package("core", "1.1.0"), repository=core.repository
+    )
     assert answer.status == 201
-    assert (await olaf(CORE)).status == 403
+    assert (await olaf(f"{core.api}/releases/1.1.0")).status == 403
 
 
+@private_and_public
 async def test_two_people_approve_and_a_new_tarball_begins_anew(
-    hub: TestHub, mara: Person, olaf: Approver
+    hub: TestHub, mara: Person, olaf: Approver, core
 ) -> None:
     tomas = await approver(hub, "tomas")
     await admin(hub, "tomas")
     await ask(hub, 2)
-    first = await mara.publish(package("core", "1.1.0"), repository="acme")
-    assert (await olaf(CORE)).status == 202
-    assert (await olaf(CORE)).status == 409
-    second = await mara.publish(package("core", "1.1.0", "changed"), repository="acme")
+    first = await mara.publish(package("core", "1.1.0"), repository=core.repository)
+    assert (await olaf(f"{core.api}/releases/1.1.0")).status == 202
+    assert (await olaf(f"{core.api}/releases/1.1.0")).status == 409
+    second = await mara.publish(package("core", "1.1.0", "changed"), repository=core.repository)
     assert (first.status, second.status) == (201, 200)
-    stale = await tomas(CORE, checksum=first.value["checksum"])
+    stale = await tomas(f"{core.api}/releases/1.1.0", checksum=first.value["checksum"])
     assert (stale.status, "published again" in stale.value["message"]) == (409, True)
-    answers = await asyncio.gather(olaf(CORE), tomas(CORE))
+    answers = await asyncio.gather(
+        olaf(f"{core.api}/releases/1.1.0"), tomas(f"{core.api}/releases/1.1.0")
+    )
     assert sorted(answer.status for answer in answers) == [200, 202]
 
 
@@ -208,22 +226,27 @@ async def admin(hub: TestHub, name: str) -> None:
     await hub.hub.store.transact(lambda tx: tx.put(row))
 
 
+@private_and_public
 async def test_a_release_is_withdrawn_rejected_or_forgotten(
-    hub: TestHub, mara: Person, olaf: Approver
+    hub: TestHub, mara: Person, olaf: Approver, core
 ) -> None:
     for end in ("revert", "reject", "age"):
-        assert (await mara.publish(package("core", "1.1.0"), repository="acme")).status == 201
+        assert (
+            await mara.publish(package("core", "1.1.0"), repository=core.repository)
+        ).status == 201
         if end == "revert":
-            assert (await mara.delete(CORE)).status == 204
+            assert (await mara.delete(f"{core.api}/releases/1.1.0")).status == 204
         elif end == "reject":
-            assert (await olaf(CORE, "reject")).status == 422
-            assert (await olaf(CORE, "reject", reason="no changelog")).status == 204
+            assert (await olaf(f"{core.api}/releases/1.1.0", "reject")).status == 422
+            assert (
+                await olaf(f"{core.api}/releases/1.1.0", "reject", reason="no changelog")
+            ).status == 204
         else:
             later = hub.hub.now() + timedelta(days=31)
             assert await hub.hub.store.transact(approvals.delete_expired, later) == 1
         with hub.hub.store.view() as view:
             assert view.count(StagedRelease) == 0
-        assert (await mara.get("/api/repos/acme/packages/core/releases/1.0.0")).status == 200
+        assert (await mara.get(f"{core.api}/releases/1.0.0")).status == 200
 
 
 async def test_a_dependency_that_waits_is_told_at_the_approval(
@@ -254,8 +277,9 @@ async def test_a_package_of_everybody_asks_for_approval_too(hub: TestHub, olaf: 
     assert (await hub.nobody.get("/tarballs/pine-1.1.0.tar")).status == 200
 
 
+@private_and_public
 async def test_a_page_shows_what_changed_and_takes_the_decision(
-    hub: TestHub, mara: Person, olaf: Approver
+    hub: TestHub, mara: Person, olaf: Approver, core
 ) -> None:
     files = {
         "lib/a.ex": b"defmodule A do\n  def new, do: 1\nend\n",
@@ -265,22 +289,27 @@ async def test_a_page_shows_what_changed_and_takes_the_decision(
     await ask(hub, 0)
     await mara.publish(package("jason", "1.4.0"))
     await ask(hub, 1)
-    await mara.publish(tarball("core", "1.1.0", files, requirements=needs), repository="acme")
+    await mara.publish(
+        tarball("core", "1.1.0", files, requirements=needs), repository=core.repository
+    )
     await hub.user("tomas", password=PASSWORD)
     await admin(hub, "tomas")
     browser = Browser(hub)
     await browser.sign_in("tomas", PASSWORD)
     assert "core 1.1.0" in (await browser.get("/staged")).text
-    page = await browser.get("/staged/acme/core/1.1.0")
+    page = await browser.get(f"/staged/{core.repository}/core/1.1.0")
     told = page.text.partition("<h2>Changes since")[0]
     assert "better" in told
     assert "first" not in told
     assert "jason" in told
     assert "a.ex" in page.text
     # The diff page's filter must not let a link hide files from an approver.
-    assert "a.ex" in (await browser.get("/staged/acme/core/1.1.0?find=nothing")).text
-    done = await browser.submit(page, "/staged/acme/core/1.1.0", act="approve")
-    assert (done.status, done.location) == (303, "/packages/acme/core/1.1.0")
+    assert "a.ex" in (await browser.get(f"/staged/{core.repository}/core/1.1.0?find=nothing")).text
+    done = await browser.submit(page, f"/staged/{core.repository}/core/1.1.0", act="approve")
+    assert (done.status, done.location) == (
+        303,
+        f"/packages/{'' if core.is_public else 'acme/'}core/1.1.0",
+    )
 
 
 async def test_rules_stay_editable_after_the_last_release_is_reverted(
@@ -294,3 +323,73 @@ async def test_rules_stay_editable_after_the_last_release_is_reverted(
     assert (await mara.get(path)).value["approvals"] == 2
     assert (await mara.get(path.replace("core", "other"))).status == 404
     assert (await (await hub.user("stranger")).get(path)).status == 404
+
+
+@private_and_public
+async def test_the_organization_lists_a_staged_release_and_notifies_approvers(
+    hub, mara, olaf, core
+):
+    await core.publish(mara, package("core", "1.1.0"))
+    tarball_path = f"{'' if core.is_public else '/repos/acme'}/tarballs/core-1.1.0.tar"
+    assert (await mara.get(tarball_path)).status == 404
+    (staged,) = (await mara.get("/api/repos/acme/staged")).value
+    assert (staged["repository"], staged["needed"]) == (core.repository, 1)
+    with hub.hub.store.view() as view:
+        assert [m.username for m in view.scan(Mail) if m.template == "release_staged"] == ["olaf"]
+    assert (await olaf(f"{core.api}/releases/1.1.0")).status == 200
+    assert (await mara.get(tarball_path)).status == 200
+    log = (await mara.get("/api/orgs/acme/audit-logs")).value
+    assert [row["action"] for row in log[:3]] == [
+        "release.publish",
+        "release.approve",
+        "release.stage",
+    ]
+
+
+@only_public
+async def test_an_owner_outside_the_organization_has_no_say(hub, mara, core):
+    guest, release = await approver(hub, "guest"), f"{core.api}/releases/1.1.0"
+    await mara.put(f"{core.api}/owners/guest", {"level": "full"})
+    await core.publish(mara, package("core", "1.1.0"))
+    for act in ("approve", "reject"):
+        refused = await guest(release, act, reason="no")
+        assert (refused.status, refused.value["message"]) == (403, approvals.BY_MEMBERS)
+    exempt = {"secret_scan_ignore": ["**"]}
+    assert (
+        await guest.person.request("PATCH", f"{core.api}/publishing", json=exempt)
+    ).status == 403
+    with hub.hub.store.view() as view:
+        assert "guest" not in [
+            m.username for m in view.scan(Mail) if m.template == "release_staged"
+        ]
+    await admin(hub, "guest")
+    assert (await guest(release)).status == 200
+
+
+@only_public
+@pytest.mark.parametrize("way", ["transfer", "remove"])
+async def test_only_an_administrator_releases_a_package_and_its_protections_stay(
+    hub, mara, core, way
+):
+    store, now = hub.hub.store, hub.hub.now
+    tomas = await hub.user("tomas")
+    await store.transact(organizations.add_member, OPERATOR, "acme", "tomas", "write", now())
+    await store.transact(
+        publishing_rules.change, OPERATOR, "acme", "", {"require_ci_mapping": True}, now()
+    )
+    await mara.put(f"{core.api}/owners/tomas", {"level": "full"})
+
+    async def take(caller):
+        if way == "remove":
+            return await caller.delete(f"{core.api}/owners/acme")
+        return await caller.put(f"{core.api}/owners/tomas", {"transfer": True})
+
+    refused = await take(tomas)
+    assert (refused.status, "only administrators of acme" in refused.value["message"]) == (
+        403,
+        True,
+    )
+    assert (await take(mara)).status == 204
+    assert [each["username"] for each in (await tomas.get(f"{core.api}/owners")).value] == ["tomas"]
+    rules = (await tomas.get(f"{core.api}/publishing")).value
+    assert (rules["approvals"], rules["require_ci_mapping"]) == (1, True)

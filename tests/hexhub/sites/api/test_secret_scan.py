@@ -15,6 +15,7 @@ from hexhub.sandbox.secret_scan import ScanResult
 from hexhub.schema import AuditRecord, Mail
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
+from tests.hexhub.governed import only_public, private_and_public
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.sandbox.secret_scan.test_search import TOKEN
 from tests.hexhub.sandbox.secret_scan.texts import matching
@@ -94,23 +95,26 @@ async def test_only_who_publishes_a_package_reads_what_was_found(
         assert answer.status == status
 
 
-async def test_an_organization_has_such_releases_refused(hub: TestHub, mara: Person) -> None:
+@private_and_public
+async def test_an_organization_has_such_releases_refused(hub: TestHub, mara: Person, core) -> None:
     await hub.organization("acme", mara)
+    await core.create(mara, "0.1.0")
+    traces = hub.traces()
     changed = await mara.request(
         "PATCH", "/api/orgs/acme/publishing", json={"secret_scan": "block"}
     )
     assert changed.value["secret_scan"] == "block"
     body = tarball("core", "1.0.0", WITH_SECRET)
-    refused = await mara.publish(body, repository="acme")
+    refused = await mara.publish(body, repository=core.repository)
     assert refused.status == 422
     said = refused.errors["files"]
     assert "GitHub token in lib/a.ex, line 2" in said
     assert 'secret_scan: [ignore: ["lib/a.ex"]]' in said
     assert SECRET not in refused.body.decode()
-    assert (await mara.get("/api/repos/acme/packages/core")).status == 404
-    assert hub.traces() == []
+    assert (await mara.get(f"{core.api}/releases/1.0.0")).status == 404
+    assert hub.traces() == traces
     assert (
-        await mara.publish(tarball("core", "1.0.0", {"a": b"a"}), repository="acme")
+        await mara.publish(tarball("core", "1.0.0", {"a": b"a"}), repository=core.repository)
     ).status == 201
     wrong = await mara.request("PATCH", "/api/orgs/acme/publishing", json={"secret_scan": "maybe"})
     assert wrong.status == 422
@@ -138,3 +142,29 @@ async def test_a_large_package_is_searched_from_its_file(hub: TestHub, mara: Per
     files = {"priv/data": random.Random(1).randbytes(600_000)} | WITH_SECRET
     answer = await mara.publish(tarball("pine", "1.0.0", files))
     assert "GitHub token in lib/a.ex" in answer.headers["X-Hex-Message"]
+
+
+@private_and_public
+async def test_an_organization_sees_findings_and_exempts_files(hub, mara, core):
+    await hub.organization("acme", mara)
+    await core.create(mara)
+    await core.publish(mara, tarball("core", "1.1.0", WITH_SECRET))
+    log = (await mara.get("/api/orgs/acme/audit-logs")).value
+    assert "release.secrets" in [row["action"] for row in log]
+    browser = Browser(hub)
+    await browser.sign_in("mara", PASSWORD)
+    assert "lib/a.ex:2" in (await browser.get("/orgs/acme/publishing")).text
+    rules = {"secret_scan": "block", "secret_scan_ignore": ["lib/*"]}
+    await mara.request("PATCH", "/api/orgs/acme/publishing", json=rules)
+    assert (await core.publish(mara, tarball("core", "1.2.0", WITH_SECRET))).status == 201
+
+
+@only_public
+@pytest.mark.parametrize(("default", "own"), [("block", "off"), ("off", "block")])
+async def test_the_stricter_mode_applies_to_a_public_package(tmp_path, core, default, own):
+    async with hubs.running(tmp_path, secret_scan=default) as hub:
+        mara = await hub.user("mara")
+        await hub.organization("acme", mara)
+        await core.create(mara)
+        await mara.request("PATCH", "/api/orgs/acme/publishing", json={"secret_scan": own})
+        assert (await core.publish(mara, tarball("core", "1.1.0", WITH_SECRET))).status == 422

@@ -6,7 +6,10 @@ from typing import Any
 
 import pytest
 
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import package_moves, removals
 from hexhub.schema import AuditRecord, Delivery, Hook
+from tests.hexhub.governed import only_public, private_and_public
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
 
@@ -120,3 +123,67 @@ async def test_an_event_is_queued_with_its_change_for_whom_it_concerns(
         told = [row for row in view.scan(AuditRecord) if row.action == "release.publish"]
     assert queued.count(("acme", "release.publish")) == len(told)
     assert ("other", "release.publish") not in queued
+
+
+async def subscribe(mara):
+    events = ["release.*", "owner.*", "package.*", "publish*"]
+    for name in ("acme", "other"):
+        assert (
+            await mara.post(f"/api/orgs/{name}/hooks", {"url": SLACK, "events": events})
+        ).status == 201
+
+
+def received(hub, organization):
+    """The events queued for an organization's webhook. Each is also in its audit log."""
+    with hub.hub.store.view() as view:
+        rows = list(view.scan(Delivery, organization))
+        assert all(
+            view.get(AuditRecord, r.moment, r.by, r.n).organization == organization for r in rows
+        )
+    return [row.event for row in rows]
+
+
+@private_and_public
+async def test_an_organization_receives_the_events_of_its_package(hub, mara, core):
+    await core.create(mara)
+    await subscribe(mara)
+    await core.publish(mara, tarball("core", "1.1.0", {"a": b"a"}))
+    await mara.post(f"{core.api}/releases/1.1.0/retire", {"reason": "security"})
+    await mara.delete(f"{core.api}/releases/1.1.0")
+    await mara.put(f"{core.api}/owners/tomas", {})
+    await mara.delete(f"{core.api}/owners/tomas")
+    await mara.post(f"{core.api}/publishers", {"issuer": "github", "claims": {"repository": "a/b"}})
+    await mara.request("PATCH", f"{core.api}/publishing", json={"secret_scan_ignore": ["a"]})
+    await hub.hub.store.transact(
+        removals.remove_package, OPERATOR, core.repository, "core", "leak", hub.hub.now()
+    )
+    assert received(hub, "acme") == [
+        *("release.publish", "release.retire", "release.revert", "owner.add", "owner.remove"),
+        *("publisher.add", "publishing.change", "package.remove"),
+    ]
+    assert received(hub, "other") == []
+
+
+@only_public
+async def test_a_change_of_organization_reaches_both_sides(hub, mara, core):
+    await subscribe(mara)
+    await core.create(mara)
+    await mara.put(f"{core.api}/owners/other", {"transfer": True})
+    await mara.put(f"{core.api}/owners/mara", {})
+    await mara.delete(f"{core.api}/owners/other")
+    await core.publish(mara, tarball("core", "1.1.0", {"a": b"a"}))
+    assert received(hub, "acme") == ["owner.transfer"] * 2
+    assert received(hub, "other") == ["owner.transfer", "owner.add", "owner.remove"]
+    log = (await mara.get(f"{core.api}/audit-logs")).value
+    assert [row["action"] for row in log].count("owner.transfer") == 2
+
+
+@only_public
+@pytest.mark.parametrize("target", ["acme", "other"])
+async def test_a_move_reaches_each_organization_once(hub, mara, core, target):
+    await core.create(mara)
+    await subscribe(mara)
+    await hub.hub.store.transact(
+        package_moves.move, OPERATOR, "hexpm", "core", target, hub.hub.now()
+    )
+    assert received(hub, "acme") == received(hub, target) == ["package.move"]
