@@ -299,7 +299,7 @@ async def test_email_about_a_private_package_bypasses_a_departed_owner(node, dep
 async def test_removing_a_member_ends_or_reports_their_ownership(node, core, way):
     hub, command = node.hub.hub, "hexhub package remove-owner hexpm/core olaf"
     olaf = await node.hub.user("olaf")
-    await olaf.publish(package("personal"))
+    await olaf.publish(package("birch"))
     if way == "group":
         await operate(node, group_roles.put, "staff", "acme", "write")
         await hub.store.transact(group_roles.apply, "olaf", ["staff"], "scim", hub.now())
@@ -325,7 +325,7 @@ async def test_removing_a_member_ends_or_reports_their_ownership(node, core, way
         output = (await browser.get(done.location)).text
 
     assert (command in output) is core.is_public
-    assert "personal" not in output
+    assert "birch" not in output
     if core.is_public:
         (event,) = [row for row in rows(node, AuditRecord) if row.action == "user.offboard"]
         assert (event.organization, event.params["remaining_ownerships"]) == (
