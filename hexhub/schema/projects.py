@@ -112,6 +112,8 @@ class ProjectFindings(Record, kw_only=True):
     ref: str
     known: tuple[str, ...] = ()
     days: tuple[DayFindings, ...] = ()
+    own_days: tuple[DayFindings, ...] = ()
+    """`days` without other organizations' packages. Empty unless the lock file `sees` any."""
     incomplete: bool = False
     """Whether an upstream outage left releases unchecked."""
     checked_at: datetime

@@ -9,7 +9,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import credentials, memberships, offboarding, users
-from hexhub.domain.core import audit, audit_params, mail_queue, validation
+from hexhub.domain.core import audit, audit_params, mail_queue, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, InvalidAsText, NotFound
 from hexhub.formats import group_advice
@@ -48,7 +48,11 @@ def create(
     name = name.lower() if isinstance(name, str) else name
     validation.check({"name": validation.organization_name(name)})
     assert isinstance(name, str)
-    if any(tx.get(record, name) for record in (Organization, User, FormerUser, NamedUpstream)):
+    # An organization would serve its packages at a removed upstream's URL.
+    reserved = not origin.operator and name in settings.former_upstreams(tx)
+    if reserved or any(
+        tx.get(record, name) for record in (Organization, User, FormerUser, NamedUpstream)
+    ):
         raise Invalid({"name": "has already been taken"})
     organization = Organization(name=name, created_at=now, updated_at=now)
     tx.put(organization)

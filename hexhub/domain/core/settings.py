@@ -11,12 +11,19 @@ SCIM_TOKEN = "scim_token"
 """The keyed hash of the SCIM bearer token."""
 UNATTENDED = "unattended"
 """The names already reported as having no active administrator (domain/accounts/missing_admins.py)."""
+FORMER_UPSTREAMS = "former_upstreams"
+"""The lowercase names of removed upstreams, separated by spaces."""
 
 
 def get(view: View, name: str) -> bytes | None:
     """A setting's value, or None."""
     setting = view.get(Setting, name)
     return setting.value if setting else None
+
+
+def former_upstreams(view: View) -> set[str]:
+    """The names of removed upstreams. Clients may still request their URLs."""
+    return set((get(view, FORMER_UPSTREAMS) or b"").decode().split())
 
 
 def put_once(tx: Transaction, name: str, value: bytes) -> bytes:

@@ -97,7 +97,10 @@ REPORTED = (
         is_used=lambda view: mirror_settings.current(view) != mirror_settings.NO_OVERRIDES,
     ),
     Exclusion("packages and owners", (s.Package, s.Release, s.Owner, s.StagedRelease)),
-    Exclusion("removed releases and names", (s.Removed, s.ExpiredRelease, s.FormerName)),
+    Exclusion(
+        "removed releases and names",
+        (s.Removed, s.ExpiredRelease, s.FormerName, "former_upstreams"),
+    ),
     Exclusion("imported advisories", (s.Advisory,)),
     Exclusion("pinned source checksums", (s.SourceFile,)),
 )

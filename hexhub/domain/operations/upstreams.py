@@ -11,7 +11,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.catalog import advisories
-from hexhub.domain.core import audit, cluster_version, validation
+from hexhub.domain.core import audit, cluster_version, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import batches, cached_files, locks
 from hexhub.errors import Invalid, Malformed, NotFound
@@ -23,6 +23,7 @@ from hexhub.schema import (
     NamedUpstream,
     Organization,
     ReleaseFacts,
+    Setting,
     UpstreamRemoval,
 )
 
@@ -197,9 +198,11 @@ def change(tx: Transaction, origin: Origin, name: str, edit: Edit, now: datetime
 
 
 def remove(tx: Transaction, origin: Origin, name: str, now: datetime) -> batches.Started:
-    """Remove an upstream, and start to delete its cached files. Raises NotFound."""
+    """Remove an upstream, reserve its name, and start to delete its cached files. Raises NotFound."""
     row = find(tx, name)
     tx.delete(row)
+    reserved = sorted(settings.former_upstreams(tx) | {name.lower()})
+    tx.put(Setting(name=settings.FORMER_UPSTREAMS, value=" ".join(reserved).encode()))
     tx.mark_revocation()
     audit.record(tx, origin, "upstream.remove", {"name": name, "url": row.url}, now)
     return batches.start(tx, origin, RemoveUpstream(name=name), now)

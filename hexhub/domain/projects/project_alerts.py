@@ -67,6 +67,20 @@ def daily_counts(results: Iterable[CheckedRelease], now: datetime) -> DayFinding
     )
 
 
+def _with_day(
+    days: tuple[DayFindings, ...], latest: DayFindings, outage: bool
+) -> tuple[DayFindings, ...]:
+    if outage and days:
+        counts = {level: max(getattr(day, level) for day in (latest, days[-1])) for level in LEVELS}
+        latest = DayFindings(day=latest.day, **counts)
+    return (*(day for day in days if day.day != latest.day), latest)[-DAYS_MAX:]
+
+
+def _is_for_all_members(view: View, lock: ProjectLock, result: CheckedRelease) -> bool:
+    repository = permissions.governing_repository(view, result.release.organization)
+    return repository in (PUBLIC, lock.organization)
+
+
 def record_findings(
     tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime
 ) -> list[tuple[CheckedRelease, Finding]]:
@@ -83,11 +97,13 @@ def record_findings(
     unknown = unchecked | set(map(_release_key, hidden))
     kept = {name for name in known if " ".join(name.split(" ")[-2:]) in unknown}
     named = {_finding_keys(each, one)[0]: (each, one) for each, one in found}
-    days, latest = before.days if before else (), daily_counts(results, now)
-    if unchecked and days:
-        counts = {level: max(getattr(day, level) for day in (latest, days[-1])) for level in LEVELS}
-        latest = DayFindings(day=latest.day, **counts)
-    days = (*(day for day in days if day.day != latest.day), latest)[-DAYS_MAX:]
+    days = _with_day(before.days if before else (), daily_counts(results, now), bool(unchecked))
+    own_days: tuple[DayFindings, ...] = ()
+    if lock.sees:
+        own = (each for each in results if each.worst and _is_for_all_members(tx, lock, each))
+        own_days = _with_day(
+            before.own_days if before else (), daily_counts(own, now), bool(unchecked)
+        )
     tx.put(
         ProjectFindings(
             organization=lock.organization,
@@ -95,6 +111,7 @@ def record_findings(
             ref=lock.ref,
             known=tuple(sorted(kept | named.keys()))[:KNOWN_MAX],
             days=days,
+            own_days=own_days,
             incomplete=bool(unchecked),
             checked_at=now,
         )
@@ -145,8 +162,7 @@ def _announce(
             "clean_version": result.clean,
         }
         for result, finding in new_findings
-        if permissions.governing_repository(tx, result.release.organization)
-        in (PUBLIC, lock.organization)
+        if _is_for_all_members(tx, lock, result)
     ]
     if known:
         first = known[0]

@@ -12,17 +12,24 @@ from hexhub.schema import Permission, Publisher
 _SCOPE = re.compile(r"repository:([\w.-]{1,255})|package:([\w.-]{1,255}/\w{1,255})", re.ASCII)
 
 
-def parse(view: View, scope: object) -> Permission:
-    """Convert a scope to the one permission that the job's key gets. Raises OauthRefused."""
+def parse(scope: object) -> Permission:
+    """Convert a scope to the permission that the job requests. Raises OauthRefused."""
     match = _SCOPE.fullmatch(scope) if isinstance(scope, str) else None
     if match is None:
         raise OauthRefused(
             "invalid_scope", "scope must be repository:ORGANIZATION or package:REPOSITORY/NAME"
         )
     if match[1]:
-        repository = permissions.governing_repository(view, match[1])
-        return Permission(domain="repository", resource=repository)
+        return Permission(domain="repository", resource=match[1])
     return Permission(domain=permissions.PUBLISH, resource=match[2])
+
+
+def resolve(view: View, requested: Permission) -> Permission:
+    """Return the permission that the job's key gets. An upstream needs its organization's."""
+    if requested.domain != "repository":
+        return requested
+    repository = permissions.governing_repository(view, requested.resource or "")
+    return Permission(domain="repository", resource=repository)
 
 
 def is_named_by(row: Publisher, wanted: Permission) -> bool:

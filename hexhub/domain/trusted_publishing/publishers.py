@@ -196,6 +196,8 @@ def exchange(
     # This read makes concurrent exchanges of one token conflict, so only one succeeds.
     if tx.get(SpentToken, token.id) is not None:
         raise AlreadyUsed("this token was already used: request a new one for each exchange")
+    # A refusal repeats the requested name, because an upstream's organization is confidential.
+    requested, only = only, job_scopes.resolve(tx, only) if only else None
     named = (
         row
         for row in _candidate_publishers(tx, issuer, claims)
@@ -218,7 +220,7 @@ def exchange(
             problems.append(f"{row.repository}/{row.package}: {why}")
             _audit(tx, origin, "publisher.refuse", row, now, why=why)
     if not matches:
-        return NotGranted("; ".join(problems) or _no_match_message(issuer, claims, only))
+        return NotGranted("; ".join(problems) or _no_match_message(issuer, claims, requested))
     tx.put(token)
     by_owner: dict[str, list[Publisher]] = {}
     for row in matches[:MATCHES_MAX]:

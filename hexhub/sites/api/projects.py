@@ -52,7 +52,8 @@ async def index(call: Call) -> StreamResponse:
     _require(call)
     name = call.path["organization"]
     if (package := call.query.get("package")) is None:
-        return responses.resource(call, await projects_json.overview(call.hub, name))
+        listed = await projects_json.overview(call.hub, name, projects_locks.visibility(call))
+        return responses.resource(call, listed)
     repository, _, package = package.rpartition("/")
     asked = call.query.get("requirement")
     requirement = projects.parse_requirement(asked) if asked else None
@@ -68,7 +69,10 @@ async def show(call: Call) -> StreamResponse:
     lock = _lock(call)
     report = await projects_locks.recheck(call, lock)
     return await responses.large_resource(
-        call, await projects_json.serialize_details(call.hub, lock, report)
+        call,
+        await projects_json.serialize_details(
+            call.hub, lock, report, projects_locks.visibility(call)
+        ),
     )
 
 

@@ -82,9 +82,7 @@ async def handle_jwt_bearer(call: Call) -> Response:
     presented = call.parameter("assertion")
     if not isinstance(presented, str) or not presented:
         raise OauthRefused("invalid_request", "assertion must be the token (JWT) of a CI job")
-    with call.hub.store.view() as view:
-        wanted = job_scopes.parse(view, call.parameter("scope"))
-    return await _oauth_response(call, presented, wanted)
+    return await _oauth_response(call, presented, job_scopes.parse(call.parameter("scope")))
 
 
 async def _oauth_response(call: Call, presented: str, only: Permission | None = None) -> Response:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 from urllib.parse import quote
 
@@ -44,12 +44,23 @@ def severities(days: Sequence[DayFindings]) -> dict[str, int]:
     return {level: getattr(days[-1], level) if days else 0 for level in LEVELS}
 
 
+def visible_days(
+    lock: ProjectLock, row: ProjectFindings | None, may_see: Callable[[str], bool]
+) -> Sequence[DayFindings]:
+    """Return the daily counts, with other organizations' packages only if all are visible."""
+    if row is None:
+        return ()
+    return row.days if all(map(may_see, lock.sees)) else row.own_days
+
+
 def highest_severity(counts: dict[str, int]) -> str | None:
     """Return the highest severity with a nonzero count."""
     return next((level for level in LEVELS if counts[level]), None)
 
 
-async def overview(hub: Hub, organization: str) -> list[dict[str, Any]]:
+async def overview(
+    hub: Hub, organization: str, may_see: Callable[[str], bool]
+) -> list[dict[str, Any]]:
     """List projects with the latest findings of their main branch, most severe first."""
     with hub.store.view() as view:
         found = projects.of_organization(view, organization)
@@ -57,7 +68,8 @@ async def overview(hub: Hub, organization: str) -> list[dict[str, Any]]:
     listed = []
     for n, (name, locks) in enumerate(found.items(), 1):
         main, row = locks[0], rows.get((name, locks[0].ref))
-        counts = severities(row.days if row else ())
+        counts = severities(visible_days(main, row, may_see))
+        is_partial = bool(main.unreadable) or not all(map(may_see, main.sees))
         listed.append(
             serialize_branch(hub, main)
             | {
@@ -65,7 +77,7 @@ async def overview(hub: Hub, organization: str) -> list[dict[str, Any]]:
                 "packages": main.packages,
                 "worst": highest_severity(counts),
                 "findings": counts,
-                "incomplete": row is None or row.incomplete or bool(main.unreadable),
+                "incomplete": row is None or row.incomplete or is_partial,
                 "checked_at": row.checked_at if row else None,
             }
         )
@@ -97,7 +109,9 @@ async def find_usages(
     return sorted(found, key=lambda each: (each["organization"], each["project"], each["ref"]))
 
 
-async def serialize_details(hub: Hub, lock: ProjectLock, report: Report) -> dict[str, Any]:
+async def serialize_details(
+    hub: Hub, lock: ProjectLock, report: Report, may_see: Callable[[str], bool]
+) -> dict[str, Any]:
     """Serialize a branch with its findings, lock file changes and history."""
     with hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
@@ -113,7 +127,7 @@ async def serialize_details(hub: Hub, lock: ProjectLock, report: Report) -> dict
             ],
             "history": [
                 {"day": day.day} | {level: getattr(day, level) for level in LEVELS}
-                for day in (row.days if row else ())
+                for day in visible_days(lock, row, may_see)
             ],
         }
     )

@@ -6,11 +6,14 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
-from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.accounts import organizations
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.operations import mirror_settings, secret_rotation, upstreams
 from hexhub.domain.operations.cached_files import with_path
+from hexhub.errors import Invalid
 from hexhub.formats import registry as wire, signing_key
-from hexhub.schema import CachedFile, CachedFileUse, NamedUpstream
+from hexhub.schema import CachedFile, CachedFileUse, NamedUpstream, User
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import Requirement, package
@@ -277,3 +280,29 @@ async def test_pause_applies_to_vendors(world):
     await hub.store.transact(mirror_settings.put, OPERATOR, paused, hub.now())
     assert (await world.fetch()).status == 503
     assert world.vendor.requests.total() == before
+
+
+async def test_only_an_operator_reuses_the_name_of_a_removed_upstream(world):
+    hub = world.hub.hub
+    with hub.store.view() as view:
+        mara = Origin(Actor(user=view.get(User, "mara")))
+    assert (await world.node("upstream", "remove", "oban", "--yes")).code == 0
+    with pytest.raises(Invalid):
+        await hub.store.transact(organizations.create, mara, "Oban", "mara", hub.now())
+    await world.add()
+    assert (await world.node("upstream", "remove", "oban", "--yes")).code == 0
+    created = await hub.store.transact(organizations.create, OPERATOR, "oban", "mara", hub.now())
+    assert created.name == "oban"
+
+
+async def test_project_counts_omit_vendor_packages_that_the_viewer_cannot_read(world):
+    world.vendor.add(PRO, retired="leaks tokens")
+    world.vendor.build()
+    lena = await world.hub.user("lena")
+    await world.hub.organization("globex", world.mara, lena="read")
+    await world.mara.put("/api/orgs/globex/projects/shop/lock", data=MIX_LOCK.encode())
+    for viewer, count in ((world.mara, 1), (lena, 0)):
+        (listed,) = (await viewer.get("/api/orgs/globex/projects")).value
+        assert (sum(listed["findings"].values()), listed["incomplete"]) == (count, not count)
+        (day,) = (await viewer.get("/api/orgs/globex/projects/shop")).value["history"]
+        assert day["high"] + day["low"] == count

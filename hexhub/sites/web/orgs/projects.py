@@ -137,7 +137,13 @@ async def _index(
         **head,
         owner=names[0] if names else None,
         gate=setup_snippets.gate(call.hub.url, names[0]) if names else None,
-        projects=[each for name in names for each in await projects_json.overview(call.hub, name)],
+        projects=[
+            each
+            for name in names
+            for each in await projects_json.overview(
+                call.hub, name, projects_locks.visibility(call)
+            )
+        ],
         package=package,
         versions=asked,
         found=found,
@@ -178,7 +184,9 @@ async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Respon
         refs=refs,
         report=report,
         reports=lock_reports,
-        chart=chart.findings(row.days if row else ()),
+        chart=chart.findings(
+            projects_json.visible_days(lock, row, projects_locks.visibility(call))
+        ),
         **_form_values(call, lock.organization, lock.project),
     )
 

@@ -3,9 +3,11 @@
 import pytest
 
 from hexhub.domain.auth.oauth_clients import JWT_BEARER
+from hexhub.schema import NamedUpstream
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import docs, package
 from tests.hexhub.sites.api.test_trusted_publishing import ci as ci
+from tests.support.source_registry import PEM
 
 REGISTRY = "/repos/acme/packages/oak"
 
@@ -27,6 +29,22 @@ async def job(hub, ci, scope):
     response = await exchange(hub, ci.token(jti=scope), scope)
     assert (response.status, response.value["expires_in"]) == (200, 1800)
     return Person(hub, None, f"Bearer {response.value['access_token']}")
+
+
+async def add_upstream(hub, organization):
+    row = NamedUpstream(
+        name="oban",
+        url="http://127.0.0.1",
+        organization=organization,
+        public_key=PEM.decode(),
+        created_at=hub.clock.now(),
+    )
+    await hub.hub.store.transact(lambda tx: tx.put(row))
+
+
+async def test_the_scope_of_an_upstream_grants_its_organization(hub, ci):
+    await add_upstream(hub, "acme")
+    assert (await (await job(hub, ci, "repository:oban")).get(REGISTRY)).status == 200
 
 
 async def test_the_audience_is_the_hub_and_never_hexpm(hub, ci):
@@ -63,10 +81,12 @@ async def test_a_public_package_is_published(hub, mara, ci):
 
 async def test_a_refusal_does_not_reveal_which_names_exist(hub, mara, ci):
     await hub.organization("other", mara)
+    await add_upstream(hub, "other")
     for scope, purpose in {
         "package:acme/oak": "publish acme/oak",
         "package:acme/none": "publish acme/none",
         "repository:other": "fetch from other",
+        "repository:oban": "fetch from oban",
         "repository:none": "fetch from none",
     }.items():
         assert (await exchange(hub, ci.token(), scope)).value == {
