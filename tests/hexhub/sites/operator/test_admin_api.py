@@ -8,7 +8,7 @@ from urllib.parse import quote, urlencode, urljoin
 import pytest
 
 from hexhub.domain.auth import job_keys
-from hexhub.schema import AuditRecord, Publisher
+from hexhub.schema import AuditRecord, Owner, Publisher
 from hexhub.sites import operator
 from hexhub.sites.operator import response_schemas
 from hexhub.sites.operator.pipeline import LOCAL, READ
@@ -77,6 +77,8 @@ async def send(caller, route, **changed):
     spec, values = spec_of(route.handler), dict(VALUES)
     if route.pattern.startswith("/users/"):
         values["name"] = "mara"
+    if route.pattern.endswith("/owners/{who}"):
+        values["who"] = "root"  # a later import route removes mara
     if route.pattern == "/issuers":
         values["kind"] = "github"
     if route.pattern.endswith("/only"):
@@ -95,6 +97,8 @@ async def send(caller, route, **changed):
 
 async def test_every_change_is_attributed_to_the_administrator(hub, root):
     await grants.second_factor(hub, "mara")
+    owner = Owner(repository="acme", package="core", username="root")
+    await hub.hub.store.transact(lambda tx: tx.put(owner))
     unaudited = []
     for route in ROUTES:
         before = len(records(hub))
