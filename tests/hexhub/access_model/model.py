@@ -71,6 +71,11 @@ class Package:
         self.served, self.staged, self.owners, self.publishers = {}, {}, set(), []
         self.trusted_only, self.approvals = False, 0
 
+    @property
+    def governed(self):
+        """Whether the organization's rules apply."""
+        return self.private or ORG in self.owners
+
     def __repr__(self):
         return f"{self.repository}/{self.name}"
 
@@ -116,7 +121,7 @@ class Model:
             return False
         if owner != ORG and owner in package.owners:
             return True
-        return (package.private or ORG in package.owners) and self.has_role(owner, role)
+        return package.governed and self.has_role(owner, role)
 
     def allows(self, credential, action, package=None):
         if credential.source is not None:
@@ -185,10 +190,10 @@ class Model:
         for credential in (each for each in self.credentials if each.owner == user):
             credential.left = True
             credential.revoked |= bool(credential.only_package and credential.only_package.private)
-        private = [package for package in self.packages.values() if package.private]
-        self._cancel_pending(user, private)
-        for package in private:
-            package.owners.discard(user)
+        self._cancel_pending(user, [each for each in self.packages.values() if each.governed])
+        for package in self.packages.values():
+            if package.private:
+                package.owners.discard(user)
 
     def _cancel_pending(self, user, packages):
         for invitation in self.invitations:
@@ -200,7 +205,7 @@ class Model:
     # Releases
 
     def needed(self, package):
-        return max(package.approvals, self.approvals if package.private else 0)
+        return max(package.approvals, self.approvals if package.governed else 0)
 
     def _manual_parts(self, credential, package, part):
         is_job = (credential.source or credential).publisher is not None
@@ -238,6 +243,7 @@ class Model:
     def approve(self, user, package, version, *, published):
         staged = package.staged[version]
         assert user not in staged.authors, f"{user} approved their own upload"
+        assert not package.governed or self.has_role(user, "read"), "a non-member approved"
         assert not (package.trusted_only and staged.manual), "a manual upload was approved"
         staged.approvals.add(user)
         if published:
