@@ -9,7 +9,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import credentials, memberships, offboarding, users
-from hexhub.domain.core import audit, audit_params, mail_queue, validation
+from hexhub.domain.core import audit, audit_params, mail_queue, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, InvalidAsText, NotFound
 from hexhub.formats import group_advice
@@ -48,7 +48,11 @@ def create(
     name = name.lower() if isinstance(name, str) else name
     validation.check({"name": validation.organization_name(name)})
     assert isinstance(name, str)
-    if any(tx.get(record, name) for record in (Organization, User, FormerUser, NamedUpstream)):
+    # An organization would serve its packages at a removed upstream's URL.
+    reserved = not origin.operator and name in settings.former_upstreams(tx)
+    if reserved or any(
+        tx.get(record, name) for record in (Organization, User, FormerUser, NamedUpstream)
+    ):
         raise Invalid({"name": "has already been taken"})
     organization = Organization(name=name, created_at=now, updated_at=now)
     tx.put(organization)
@@ -231,7 +235,9 @@ def remove_member(
     if (former := tx.get(FormerMember, name, user.username)) is not None:
         tx.delete(former)
         revoke_access(tx, origin, user.username, name, now)
-        return offboarding.Report()
+        return offboarding.Report(
+            ownerships=offboarding.remaining_ownerships(tx, user.username, name)
+        )
     if _has_one_member(tx, name, user.username):
         raise InvalidAsText("cannot remove last member")
     if member is None:
