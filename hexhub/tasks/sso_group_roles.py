@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from hexhub.derived import table_scans
-from hexhub.domain.sso import group_roles, providers, scim
+from hexhub.domain.sso import group_roles, issuer_moves, providers, scim
 from hexhub.domain.sso.group_roles import OIDC
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.limits.sso_failures import Failures
@@ -140,6 +140,14 @@ async def register_issuers(store: Store, issuer: str) -> None:
         new = providers.unknown(view, used)
     if new:
         await store.transact(providers.register, *new)
+
+
+async def apply_move(store: Store, issuer: str, required_group: str | None, now: datetime) -> None:
+    """Apply the directory's state to the accounts of earlier issuer URLs."""
+    steps = await table_scans.read_in_thread(store, issuer_moves.plan, issuer)
+    while steps:
+        done = await store.revoke(issuer_moves.apply, steps[:BATCH_SIZE], required_group, now)
+        steps, now = steps[done:], now + NEXT
 
 
 async def _sync_addresses(store: Store, issuer: str, now: datetime) -> None:

@@ -168,10 +168,11 @@ def assign(
         remove(tx, origin, username, replaced.address, now)
 
 
-def unverify(tx: Transaction, user: User, address: str, now: datetime) -> None:
+def unverify(tx: Transaction, origin: Origin, user: User, address: str, now: datetime) -> None:
     """Free an address for another account."""
     cancel_emailed_links(tx, user)
     _change(tx, user, address, now, verified=False)
+    audit.record(tx, origin, "user.update", audit_params.user(user), now, user=user.username)
 
 
 def cancel_emailed_links(tx: Transaction, user: User) -> None:

@@ -343,15 +343,18 @@ def is_owner(view: View, actor: Actor, repository: str, package: str, level: str
     role = ROLE_OF_LEVEL[level]
     if repository != PUBLIC and has_role(view, actor, repository, role):
         return True
+    if level == "full" and _is_outsider(view, actor, repository, package):
+        return False
     return any(
         _owns(view, actor, owner, level, role) for owner in view.scan(Owner, repository, package)
     )
 
 
-def is_outsider(view: View, actor: Actor, repository: str, package: str) -> bool:
+def _is_outsider(view: View, actor: Actor, repository: str, package: str) -> bool:
     """Whether the package has a governing organization to which the actor does not belong.
 
-    Such a direct owner of a public package can publish it, but has no say in its protections.
+    Such a direct owner of a public package counts as a maintainer: every further permission of a
+    full owner, such as adding owners or publishers, would be a way around the organization's rules.
     """
     organization = governing_organization(view, repository, package)
     return organization is not None and not has_role(view, actor, organization, "read")

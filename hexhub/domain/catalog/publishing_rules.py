@@ -127,10 +127,6 @@ def change(
     """
     if not origin.operator and package:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
-        if permissions.is_outsider(tx, origin.actor, repository, package):
-            raise Forbidden(
-                f"only members of the organization that owns {package} can change its rules"
-            )
     elif not origin.operator:
         permissions.require_access(tx, origin.actor, repository, "admin")
     pending = expected and bool(package) and tx.get(Package, repository, package) is None

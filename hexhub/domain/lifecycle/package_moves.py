@@ -162,6 +162,9 @@ def _switch(
         *_drop_publishers(tx, origin, package, target, now),
         *_drop_owners(tx, package, target),
     ]
+    has_full_owner = any(row.level == owners.FULL for row in owners.all_of(tx, package))
+    if target == PUBLIC and has_full_owner:  # no organization governs it afterward
+        publishing_rules.retain_inherited(tx, origin, package, now)
     moved = packages.with_changes(package, now, repository=target)
     size = sum(row.size for row in tx.scan(Release, repository, name))
     quotas.charge(tx, repository, size=-size, packages=-1)
@@ -172,7 +175,7 @@ def _switch(
     if (first := next(tx.scan(Release, repository, name), None)) is not None:
         tx.delete(first)
         tx.put(replace(first, repository=target))
-    if target == PUBLIC and all(row.level != owners.FULL for row in owners.all_of(tx, package)):
+    if target == PUBLIC and not has_full_owner:
         tx.put(Owner(repository=PUBLIC, package=name, username=repository))
     cascade.cascade_package(tx, "move", repository, name, now, target)
     if publishing_rules.get_rules(tx, target, name).trusted_only:

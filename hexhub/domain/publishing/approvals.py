@@ -53,7 +53,6 @@ BATCH_MAX = 50
 REASON_LENGTH_MAX = 1_000
 EXPIRED = "it was not approved within 30 days"
 BY_OWNERS = "only full owners and organization administrators can approve releases"
-BY_MEMBERS = "only members of the organization that owns the package can review its releases"
 BY_A_PERSON = "only a user can approve a release, not an organization key or a CI job"
 NO_DOCS = "none"
 """The docs checksum of a release without docs."""
@@ -243,8 +242,6 @@ def approval_problem(view: View, actor: Actor, row: StagedRelease) -> str | None
         return BY_A_PERSON
     if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
         return BY_OWNERS
-    if permissions.is_outsider(view, actor, row.repository, row.package):
-        return BY_MEMBERS
     return _independence_problem(view, actor, row)
 
 
@@ -254,8 +251,6 @@ def rejection_problem(view: View, actor: Actor, row: StagedRelease) -> str | Non
         return BY_A_PERSON
     if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
         return "only full owners and organization administrators can reject releases"
-    if permissions.is_outsider(view, actor, row.repository, row.package):
-        return BY_MEMBERS
     return None
 
 

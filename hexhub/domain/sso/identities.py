@@ -68,6 +68,8 @@ def link(
         raise Invalid({"identity": f"{username} is linked to another SSO identity: unlink first"})
     if former is not None:
         tx.delete(former)
+        if former.issuer not in providers.urls(tx, issuer):
+            managed_accounts.forget_addresses(tx, former.username, now)
     row = Identity(
         id=id_of(issuer, subject),
         issuer=issuer,
@@ -136,6 +138,8 @@ def create_account(
 
     `proven` lists the email addresses that the provider has verified.
     """
+    if address.lower() in proven:
+        managed_accounts.release(tx, origin, address, now)
     user = users.create(
         tx,
         origin,

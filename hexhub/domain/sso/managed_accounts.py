@@ -33,6 +33,8 @@ class Facts:
     groups: Collection[str]
     has_lapsed: bool
     """Whether the provider rejected the user after the last sign-in."""
+    taken: Collection[str] = ()
+    """Those of the reported addresses and the primary one that another account has verified."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +64,7 @@ def derive(facts: Facts, required_group: str | None = None) -> Account:
         "the account is suspended": facts.user.disabled,
         "the user is not known to be in the required group": not is_admitted,
         "the provider rejected the user at a re-check": facts.has_lapsed,
+        "another account has its email address": (address or primary) in facts.taken,
         "the provider reports another, unverified email address": (
             address is None and reported.sso not in (None, primary)
         ),
@@ -73,12 +76,16 @@ def load(view: View, user: User) -> Facts:
     """Return the facts about a user."""
     identity = next(view.find(Identity, "user", user.username), None)
     match = next(view.find(ScimAccount, "user", user.username), None)
+    addresses = _addresses(view, user.username)
+    known = filter(None, (addresses.scim, addresses.sso, user.primary and user.primary.address))
+    others = (each for each in map(str, known) if each not in user.verified_addresses)
     return Facts(
         user,
         is_managed=identity is not None or match is not None,
-        addresses=_addresses(view, user.username),
+        addresses=addresses,
         groups=group_roles.groups_of_user(view, user.username),
         has_lapsed=identity is not None and identity.lapsed_at is not None,
+        taken={each for each in others if users.find_by_address(view, each)},
     )
 
 
@@ -123,6 +130,11 @@ def forget_sso_address(tx: Transaction, username: str, now: datetime) -> None:
     _store(tx, username, replace(_addresses(tx, username), sso=None, sso_verified=False), now)
 
 
+def forget_addresses(tx: Transaction, username: str, now: datetime) -> None:
+    """Discard the reports of a directory that no longer describes the user."""
+    _store(tx, username, ReportedAddresses(applied=_addresses(tx, username).applied), now)
+
+
 def needs_scim_address(view: View, username: str, address: str | None) -> bool:
     """Whether `record_scim_address` has work to do, as after an earlier release's changes."""
     reported = _addresses(view, username)
@@ -141,23 +153,30 @@ def sync(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
         return
     own = {email.address for email in user.emails}
     # Before its first report, only an account without a password is known to be the directory's.
-    follows = former in own or wanted in own or (former is None and user.password_hash is None)
+    is_first = former is None and user.password_hash is None and wanted not in own
+    if is_first and user.emails and user.emails[0].primary:
+        former = user.emails[0].address  # the account was created with it
+    follows = is_first or former in own or wanted in own
     if follows and (former != wanted or wanted not in user.verified_addresses):
-        if not release(tx, wanted, now, but=user.username):
+        if not release(tx, origin, wanted, now, but=user.username):
             return
         emails.assign(tx, origin, user.username, wanted, former, now)
     _store(tx, user.username, replace(facts.addresses, applied=wanted), now)
 
 
-def release(tx: Transaction, address: str, now: datetime, *, but: str = "") -> bool:
+def release(tx: Transaction, origin: Origin, address: str, now: datetime, *, but: str = "") -> bool:
     """Free an address that the directory took from another account. Returns whether it is free."""
     holder = users.find_by_address(tx, address)
     if holder is None or holder.username == but:
         return True
     facts = load(tx, holder)
-    has_left = suspension_state.SCIM in suspension_state.sources(tx, holder)
-    has_moved = derive(facts).address not in (None, address.lower())
-    if not (has_left or (has_moved and facts.addresses.applied == address.lower())):
+    has_left, address = (
+        suspension_state.SCIM in suspension_state.sources(tx, holder),
+        address.lower(),
+    )
+    if not has_left and derive(facts).address in (None, address):
         return False
-    emails.unverify(tx, holder, address.lower(), now)
+    emails.unverify(tx, origin, holder, address, now)
+    if not has_left:  # its next synchronization replaces the address
+        _store(tx, holder.username, replace(facts.addresses, applied=address), now)
     return True

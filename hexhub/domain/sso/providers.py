@@ -57,6 +57,11 @@ def undecided(view: View, issuer: str) -> list[str]:
     return [url for url, id in _load(view).items() if id != REPLACED and url not in own]
 
 
+def replaced(view: View, issuer: str) -> list[str]:
+    """Return the URLs of the providers that an operator declared to be different ones."""
+    return [url for url, id in _load(view).items() if id == REPLACED and url != issuer]
+
+
 def unknown(view: View, issuers: Iterable[str]) -> list[str]:
     """Return the URLs that were never registered."""
     return sorted(set(issuers) - _load(view).keys())

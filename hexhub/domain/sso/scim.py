@@ -54,6 +54,11 @@ def _matches(view: View, urls: Iterable[str], value: str | None) -> list[ScimAcc
     return list(filter(None, found))
 
 
+def matches(view: View, urls: Iterable[str], row: ScimUser) -> list[ScimAccount]:
+    """Return the accounts that match a SCIM user under these issuer URLs."""
+    return _matches(view, urls, row.external_id)
+
+
 def _match(view: View, issuer: str, value: str | None) -> ScimAccount | None:
     return next(iter(_matches(view, providers.urls(view, issuer), value)), None)
 
@@ -127,7 +132,7 @@ def put_user(
         providers.register(tx, issuer)
         found = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
     for account in found:
-        _sync_account(tx, origin, account, row, now)
+        sync_account(tx, origin, account, row, now)
     return row
 
 
@@ -140,7 +145,7 @@ def delete_user(tx: Transaction, origin: Origin, issuer: str, id: str, now: date
     _deprovision(tx, origin, issuer, row, now)
 
 
-def _sync_account(
+def sync_account(
     tx: Transaction, origin: Origin, account: ScimAccount, row: ScimUser, now: datetime
 ) -> None:
     """Apply all that the directory has said about a user, whichever part has changed."""
@@ -177,19 +182,27 @@ def _deprovision(
 ) -> None:
     """Suspend the account of a SCIM user and remove its groups."""
     for account in _require_accounts(tx, issuer, row):
-        # Groups first, so that the suspension does not offboard from their organizations again.
-        group_roles.withdraw_all(tx, account.username, now)
-        _set_active(tx, origin, account, False, now)
-        managed_accounts.record_scim_address(tx, origin, account.username, None, now)
+        deprovision_account(tx, origin, account, now)
+
+
+def deprovision_account(
+    tx: Transaction, origin: Origin, account: ScimAccount, now: datetime
+) -> None:
+    """Suspend an account whose SCIM user no longer exists, and remove its groups."""
+    # Groups first, so that the suspension does not offboard from their organizations again.
+    group_roles.withdraw_all(tx, account.username, now)
+    _set_active(tx, origin, account, False, now)
+    managed_accounts.forget_addresses(tx, account.username, now)
 
 
 def _create_account(
     tx: Transaction, origin: Origin, claim: str, row: ScimUser, now: datetime
 ) -> list[ScimAccount]:
     """Create an account to link at the first sign-in, unless the name or email is unavailable."""
-    username, address = identities.username_from(row.user_name), address_of(row)
+    username = identities.username_from(row.user_name)
+    address = address_of(row) or (row.user_name if "@" in row.user_name else None)
     if address is not None and validation.address(address) is None:
-        managed_accounts.release(tx, address, now)
+        managed_accounts.release(tx, origin, address, now)
     name = row.attributes.get("displayName") or row.attributes.get("name", {}).get("formatted")
     if name is None or validation.full_name(name) is not None:
         name = None
@@ -203,12 +216,10 @@ def _create_account(
 
 
 def address_of(row: ScimUser) -> str | None:
-    """Return the primary email address, else the first, else a username that is one."""
+    """Return the primary email address, else the first. A `userName` need not be a mailbox."""
     found = [each for each in row.attributes.get("emails", ()) if each.get("value")]
     chosen = next((each for each in found if each.get("primary")), found[0] if found else None)
-    if chosen is not None:
-        return str(chosen["value"])
-    return row.user_name if "@" in row.user_name else None
+    return None if chosen is None else str(chosen["value"])
 
 
 def _set_active(
@@ -290,10 +301,10 @@ def set_groups(
 
     `changed` is a group that is being renamed.
     """
-    return group_roles.apply(tx, username, _group_names(tx, user, changed), group_roles.SCIM, now)
+    return group_roles.apply(tx, username, group_names(tx, user, changed), group_roles.SCIM, now)
 
 
-def _group_names(view: View, user: str, changed: ScimGroup | None = None) -> tuple[str, ...]:
+def group_names(view: View, user: str, changed: ScimGroup | None = None) -> tuple[str, ...]:
     """Return the display name, external ID and ID of each group of a SCIM user."""
     names: list[str | None] = []
     for row in view.find(ScimMember, "user", user):
@@ -343,7 +354,7 @@ def _change_member(
     elif change != "rename":
         tx.delete(member)
         for username in usernames:
-            remaining = _group_names(tx, id)
+            remaining = group_names(tx, id)
             group_roles.withdraw_claims(tx, username, remaining, now, lasting=change == "remove")
     renamed = group if change == "rename" else None
     return {username: set_groups(tx, id, username, now, renamed) for username in usernames}
@@ -369,12 +380,14 @@ def pending_account(view: View, issuer: str, claim: str) -> ScimAccount | None:
     return account
 
 
-def groups_of(view: View, issuer: str, subject: str, claim: str) -> tuple[str, ...]:
+def groups_of(
+    view: View, issuer: str, subject: str, claim: str, signed_in_as: str | None = None
+) -> tuple[str, ...]:
     """Return the SCIM groups of a user who signs in, whether or not an account matches yet."""
-    person = find_by_claim(view, claim)
-    if person is not None:
-        return _group_names(view, person.id)
     identity = identities.find(view, issuer, subject)
+    person = find_by_claim(view, issuer, claim, identity.username if identity else signed_in_as)
+    if person is not None:
+        return group_names(view, person.id)
     return group_roles.scim_groups(view, identity.username) if identity else ()
 
 
@@ -408,7 +421,7 @@ def record_claim(tx: Transaction, issuer: str, claim: str, username: str, now: d
     """Record the SCIM claim of an account, and apply the state of the matching SCIM user."""
     if not claim:
         return
-    before, person = _match(tx, issuer, claim), find_by_claim(tx, claim)
+    before, person = _match(tx, issuer, claim), find_by_claim(tx, issuer, claim, username)
     wanted = before.claim if before else claim_of(issuer, claim)
     if before is not None and before.username == username:
         if before.unlinked:
@@ -420,16 +433,25 @@ def record_claim(tx: Transaction, issuer: str, claim: str, username: str, now: d
             _set_active(tx, OPERATOR, before, False, now)
         group_roles.apply(tx, before.username, (), group_roles.SCIM, now)
         managed_accounts.record_scim_address(tx, OPERATOR, before.username, None, now)
+    if person is None and look_up(tx, ScimUser, "external", claim):
+        return  # The SCIM user is another account's, from a replaced provider.
     account = ScimAccount(claim=wanted, username=username)
     tx.put(account)
     if person is None:
         return  # Earlier matches remain: a new claim must not take the account away from SCIM.
-    _sync_account(tx, OPERATOR, account, person, now)
+    sync_account(tx, OPERATOR, account, person, now)
     for former in list(tx.find(ScimAccount, "user", username)):
         if former.claim != wanted and not former.unlinked:
             tx.delete(former)
 
 
-def find_by_claim(view: View, claim: str) -> ScimUser | None:
-    """Return the SCIM user whose `externalId` equals the claim."""
+def find_by_claim(view: View, issuer: str, claim: str, username: str | None) -> ScimUser | None:
+    """Return the SCIM user whose `externalId` equals the claim of the account `username`.
+
+    A new provider may give a stranger the claim that another account had at the replaced one.
+    """
+    earlier = _matches(view, providers.replaced(view, issuer), claim)
+    is_anothers = earlier and all(each.username != username for each in earlier)
+    if is_anothers and _match(view, issuer, claim) is None:
+        return None
     return next(iter(look_up(view, ScimUser, "external", claim)), None) if claim else None

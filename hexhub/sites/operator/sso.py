@@ -22,7 +22,7 @@ from hexhub.sites.operator.pipeline import (
 )
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import sso_status
-from hexhub.tasks.sso_group_roles import apply_removal, apply_to_all, register_issuers
+from hexhub.tasks.sso_group_roles import apply_move, apply_removal, apply_to_all, register_issuers
 
 routes = Routes(operator_pipeline)
 
@@ -60,6 +60,7 @@ async def move(call: Call) -> StreamResponse:
         call.now,
         same=not is_new,
     )
+    await apply_move(store, settings.issuer, settings.required_group, call.now)
     return json_response({"issuer": settings.issuer, "from": decided})
 
 

@@ -120,7 +120,7 @@ class Model:
         if not self.is_active(owner) or (package.private and not self.has_role(owner, "read")):
             return False
         if owner != ORG and owner in package.owners:
-            return True
+            return role != "admin" or not package.governed or self.has_role(owner, "read")
         return package.governed and self.has_role(owner, role)
 
     def allows(self, credential, action, package=None):

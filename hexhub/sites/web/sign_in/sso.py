@@ -129,7 +129,13 @@ async def _authorize(call: Call, pending: PendingSignIn, result: SignInResult) -
         )
     with call.hub.store.view() as view:
         identity = identities.find(view, person.issuer, person.subject)
-        known = scim.groups_of(view, person.issuer, person.subject, person.directory_id)
+        known = scim.groups_of(
+            view,
+            person.issuer,
+            person.subject,
+            person.directory_id,
+            call.actor.name if call.session else None,
+        )
         claimed = scim.claims_at_sign_in(
             view, person.issuer, person.subject, person.directory_id, person.groups, call.now
         )
@@ -145,7 +151,7 @@ async def _authorize(call: Call, pending: PendingSignIn, result: SignInResult) -
         identity = await link_provisioned_account(call, person)
     if identity is None:
         with call.hub.store.view() as view:
-            listed = scim.find_by_claim(view, person.directory_id)
+            listed = scim.find_by_claim(view, person.issuer, person.directory_id, None)
         if listed is not None and not listed.is_active:
             message = f"{settings.name} has deactivated your access to this hub."
             return _reject(call, pending, message, "deactivated through SCIM (active: false)", 403)

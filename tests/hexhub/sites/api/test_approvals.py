@@ -13,6 +13,7 @@ from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import package_moves
 from hexhub.domain.publishing import approvals
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.schema import (
@@ -353,11 +354,13 @@ async def test_an_owner_outside_the_organization_has_no_say(hub, mara, core):
     await core.publish(mara, package("core", "1.1.0"))
     for act in ("approve", "reject"):
         refused = await guest(release, act, reason="no")
-        assert (refused.status, refused.value["message"]) == (403, approvals.BY_MEMBERS)
+        assert refused.status == 403
     exempt = {"secret_scan_ignore": ["**"]}
     assert (
         await guest.person.request("PATCH", f"{core.api}/publishing", json=exempt)
     ).status == 403
+    assert (await guest.person.put(f"{core.api}/owners/mara", {"level": "full"})).status == 403
+    assert (await guest.person.put(f"{core.api}/retention", {"keep_last": 1})).status == 403
     with hub.hub.store.view() as view:
         assert "guest" not in [
             m.username for m in view.scan(Mail) if m.template == "release_staged"
@@ -393,3 +396,14 @@ async def test_only_an_administrator_releases_a_package_and_its_protections_stay
     assert [each["username"] for each in (await tomas.get(f"{core.api}/owners")).value] == ["tomas"]
     rules = (await tomas.get(f"{core.api}/publishing")).value
     assert (rules["approvals"], rules["require_ci_mapping"]) == (1, True)
+
+
+async def test_a_package_that_moves_to_a_user_retains_the_required_approvals(hub):
+    mara, store, now = await hub.user("mara"), hub.hub.store, hub.hub.now
+    await hub.organization("acme", mara)
+    await mara.publish(package("moved"), repository="acme")
+    await mara.put("/api/repos/acme/packages/moved/owners/mara", {"level": "full"})
+    await store.transact(publishing_rules.change, OPERATOR, "acme", "", {"approvals": 1}, now())
+    await hub.hub.jobs.operations.run(package_moves.move, OPERATOR, "acme", "moved", "hexpm", now())
+    with store.view() as view:
+        assert publishing_rules.approvals(view, "hexpm", "moved") == 1

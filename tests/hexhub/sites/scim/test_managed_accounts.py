@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from hexhub.domain.accounts import emails, users
+from hexhub.domain.accounts import emails, suspension, users
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.sso import group_roles, managed_accounts, providers
+from hexhub.domain.sso import group_roles, managed_accounts, providers, scim as scim_users
 from hexhub.schema import Mail, Membership, Setting, User, UserGroups
 from hexhub.sites.shared import sso_status
 from hexhub.tasks import sso_group_roles
@@ -71,7 +71,7 @@ async def test_addresses_can_be_swapped_and_reused(tmp_path):
     async with directing(tmp_path) as scim:
         ada, ben = await scim.add("ada", "1"), await scim.add("ben", "2")
         await set_address(scim, ada, "ben@acme.example")
-        assert list(await reset_links(scim, "ada")) == ["ben@acme.example"]
+        assert await reset_links(scim, "ada") == {}
         await set_address(scim, ben, "ada@acme.example")
         await reconcile(scim)
         assert account(scim, "ada").verified_addresses == ("ben@acme.example",)
@@ -80,6 +80,9 @@ async def test_addresses_can_be_swapped_and_reused(tmp_path):
         await scim.change(f"/Users/{ben}", {"op": "replace", "value": {"active": False}})
         await scim.add("cleo", "3", emails=[{"value": "ada@acme.example"}])
         assert account(scim, "cleo").verified_addresses == ("ada@acme.example",)
+        hub = scim.hub.hub
+        await hub.store.transact(suspension.resume, OPERATOR, "ben", hub.now())
+        assert await reset_links(scim, "ben") == {}
 
 
 async def test_a_local_account_retains_its_address(tmp_path):
@@ -104,10 +107,75 @@ async def test_an_address_that_changed_before_the_upgrade_gets_no_link(
             await set_address(scim, vera, "new@acme.example")
         await as_after_an_upgrade(scim)
         await reconcile(scim)
-        assert list(await reset_links(scim, "vera@acme.example")) == ["new@acme.example"]
+        assert list(await reset_links(scim, "vera")) == ["new@acme.example"]
         assert not account(scim, "vera").disabled
         assert (account(scim, "vera").primary.address == "new@acme.example") != has_password
         assert len((await sso_status.load(hub)).restricted_accounts) == has_password
+
+        await scim.add("newcomer", "2", emails=[{"value": "vera@acme.example"}])
+        await reconcile(scim)
+        assert account(scim, "newcomer").verified_addresses == ("vera@acme.example",)
+        assert account(scim, "vera").verified_addresses == ("new@acme.example",)
+
+
+async def test_a_username_or_an_outdated_claim_is_no_address(tmp_path):
+    async with directing(tmp_path) as scim:
+        hub = scim.hub.hub
+        await scim.sign_in("vera", "1", email_verified=True)
+        vera = await scim.add("vera", "1", userName="vera@tenant.example", emails=[])
+        assert account(scim, "vera").verified_addresses == ("vera@acme.example",)
+        await set_address(scim, vera, "new@acme.example")
+        await scim.ask("DELETE", f"/Users/{vera}")
+        await hub.store.transact(suspension.resume, OPERATOR, "vera", hub.now())
+        assert list(await reset_links(scim, "vera")) == ["new@acme.example"]
+
+
+async def move(scim, *options):
+    admin = await scim.hub.user("root", admin=True, permissions=("admin",))
+    output = await RemoteNode(scim.hub, scim.hub.folder, admin.authorization)(
+        "sso", "move", *options
+    )
+    assert output.code == 0, output
+
+
+def change_issuer(scim, provider):
+    sso, provider.now, scim.acme = scim.hub.hub.auth.sso, scim.acme.now, provider
+    sso.settings = replace(sso.settings, issuer=provider.url)
+
+
+async def test_a_move_applies_the_requests_that_an_earlier_release_ignored(tmp_path, monkeypatch):
+    async with directing(tmp_path) as scim, providing() as moved:
+        hub, names = scim.hub.hub, ("ada", "ben", "cleo", "dan")
+        await hub.store.transact(group_roles.put, OPERATOR, "operators", "", "admin", hub.now())
+        ada, ben, cleo, dan = [await scim.add(name, name) for name in names]
+        group = await scim.group("operators", ada, ben, cleo, dan)
+        for name in (*names, "not_provisioned"):
+            await scim.sign_in(name, name, groups=["operators"])
+        change_issuer(scim, moved)
+        with monkeypatch.context() as earlier:
+            earlier.setattr(scim_users, "earlier_issuer", lambda *_: None)
+            removal = {"op": "remove", "path": f'members[value eq "{ada}"]'}
+            await scim.change(f"/Groups/{group}", removal)
+            await scim.ask("DELETE", f"/Users/{ben}")
+            await scim.change(f"/Users/{cleo}", {"op": "replace", "value": {"active": False}})
+        await move(scim)
+        found = [account(scim, name) for name in (*names, "not_provisioned")]
+        assert [each.admin for each in found] == [False, False, True, True, True]
+        assert [each.disabled for each in found] == [False, True, True, False, False]
+
+
+async def test_a_stranger_at_a_new_provider_does_not_inherit_a_scim_user(tmp_path):
+    async with directing(tmp_path) as scim, providing() as new:
+        hub = scim.hub.hub
+        await hub.store.transact(group_roles.put, OPERATOR, "operators", "", "admin", hub.now())
+        vera = await scim.add("vera", "7")
+        await scim.group("operators", vera)
+        change_issuer(scim, new)
+        await move(scim, "--new-provider")
+        await scim.sign_in("bob", "7")
+        await scim.change(f"/Users/{vera}", {"op": "replace", "value": {"displayName": "Vera"}})
+        assert not account(scim, "bob").admin
+        assert list(await reset_links(scim, "bob")) == ["bob@acme.example"]
 
 
 async def test_only_resets_of_managed_accounts_need_the_required_group(tmp_path):
@@ -132,12 +200,11 @@ async def test_only_resets_of_managed_accounts_need_the_required_group(tmp_path)
 @pytest.mark.parametrize("is_same", [True, False])
 async def test_one_command_confirms_a_new_issuer(tmp_path, is_same):
     async with directing(tmp_path) as scim, providing() as moved:
-        sso, earlier = scim.hub.hub.auth.sso, scim.acme.url
+        earlier = scim.acme.url
         vera = await scim.add("vera", "1")
         await scim.sign_in("vera", "1")
         await as_after_an_upgrade(scim)
-        moved.now, scim.acme = scim.acme.now, moved
-        sso.settings = replace(sso.settings, issuer=moved.url)
+        change_issuer(scim, moved)
         await reconcile(scim)
         refused = await scim.ask("DELETE", f"/Users/{vera}")
         assert (refused.status, b"hexhub sso move" in refused.body) == (503, True)

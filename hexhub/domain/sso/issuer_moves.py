@@ -1,0 +1,71 @@
+"""Brings accounts up to date after an operator has confirmed a change of the issuer URL.
+
+Before 0.5.0, SCIM requests for the users of an earlier URL changed no account. Each step can be
+repeated, so an interrupted command resumes when it is run again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import NamedTuple
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import suspension
+from hexhub.domain.core import scim_token
+from hexhub.domain.core.budget import Budget
+from hexhub.domain.core.suspension_state import PROVIDER
+from hexhub.domain.sso import group_roles, identities, managed_accounts, providers, scim
+from hexhub.schema import Identity, ScimAccount, ScimUser
+
+
+class Step(NamedTuple):
+    """An account to update from a SCIM user, to deprovision (`claim` only), or to detach."""
+
+    username: str
+    claim: str | None = None
+    scim_id: str | None = None
+
+
+def plan(view: View, issuer: str) -> list[Step]:
+    """List the accounts of the hub's earlier URLs. This reads whole tables: use a thread."""
+    own, replaced = providers.urls(view, issuer), providers.replaced(view, issuer)
+    steps: list[Step] = []
+    matched: set[str] = set()
+    detached = {row.username for row in view.scan(Identity) if row.issuer in replaced}
+    for row in view.scan(ScimUser):
+        matched.update(each.username for each in scim.matches(view, own, row))
+        detached.update(each.username for each in scim.matches(view, replaced, row))
+        steps += [Step(m.username, m.claim, row.id) for m in scim.matches(view, own[1:], row)]
+    steps += map(Step, sorted(detached - matched))
+    for account in view.scan(ScimAccount) if own[1:] else ():
+        if account.username not in matched and account.username not in detached:
+            # Every sign-in records a match, so only these two prove that a SCIM user existed.
+            was_created = not (account.unlinked or identities.of_user(view, account.username))
+            if was_created or group_roles.scim_groups(view, account.username):
+                steps.append(Step(account.username, account.claim))
+    return steps
+
+
+def apply(tx: Transaction, steps: Sequence[Step], required_group: str | None, now: datetime) -> int:
+    """Run one batch of steps, and return how many are done."""
+    done, origin = 0, scim_token.ORIGIN
+    for username, claim, scim_id in Budget(tx).take(steps):
+        done += 1
+        account = tx.get(ScimAccount, claim) if claim else None
+        row = tx.get(ScimUser, scim_id) if scim_id else None
+        if claim is None:
+            managed_accounts.forget_addresses(tx, username, now)
+        elif account is None or account.username != username:
+            continue
+        elif row is None:
+            scim.deprovision_account(tx, origin, account, now)
+        else:
+            was_member = required_group in group_roles.groups_of_user(tx, username)
+            group_roles.withdraw_claims(
+                tx, username, scim.group_names(tx, row.id), now, lasting=True
+            )
+            scim.sync_account(tx, origin, account, row, now)
+            if was_member and required_group not in group_roles.groups_of_user(tx, username):
+                suspension.add(tx, origin, username, PROVIDER, now)
+    return done
