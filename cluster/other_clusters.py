@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
+from cluster.configuration import name_of
 from cluster.discovery import Peer
 from cluster.errors import LinkRefused
 from cluster.handshake import Address, Hello
@@ -23,6 +24,8 @@ class OtherCluster:
     members: int
     report: bytes
     """The result of its `Node.report`; empty from an earlier release."""
+    lists_this_node: bool = False
+    """Whether one of its members has the querying node's name and address."""
 
     def may_succeed(self, own: Hello) -> bool:
         """Whether it was restored or recovered from this cluster, or from one of its ancestors."""
@@ -41,7 +44,11 @@ async def query(
                 hello, state = await membership.query_state(address)
             if hello.cluster not in ("", own.cluster):
                 peer, members = Peer(hello.name, *address), len(state.members)
-                return OtherCluster(peer, hello.cluster, hello.ancestors, members, state.report)
+                listed = ((name_of(id), tuple(at)) for id, at in state.members.items())
+                is_listed = (own.name, own.address) in listed
+                return OtherCluster(
+                    peer, hello.cluster, hello.ancestors, members, state.report, is_listed
+                )
         return None
 
     targets = sorted(at for at in set(addresses) if at[1] and at != own.address)

@@ -33,6 +33,10 @@ class DirectorySchedule(Schedule):
     async def entries(self) -> list[Entry]:
         return await asyncio.to_thread(catalog.list_directory, self.folder)
 
+    async def has_only_empty_hubs(self) -> bool:
+        headers = await BackupFolder(self.folder).read_headers()
+        return all(header and header.empty for header in headers.values())
+
     def _open_briefly(self) -> AbstractAsyncContextManager[BackupFolder]:
         return nullcontext(BackupFolder(self.folder))
 

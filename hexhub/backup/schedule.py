@@ -72,6 +72,10 @@ class Schedule(ABC):
         """Read a whole backup and verify every checksum. Raises NotFound, InvalidBackup."""
 
     @abstractmethod
+    async def has_only_empty_hubs(self) -> bool:
+        """Whether every backup at the destination is that of a hub without releases."""
+
+    @abstractmethod
     async def _is_due(self, source: Source) -> bool: ...
 
     @abstractmethod

@@ -221,7 +221,9 @@ class _Rotation:
             raise _unfinished("does not start")
 
     def wait_until_ready(self) -> None:
-        """Raises Failed."""
+        """Raises Failed. A drained node is never ready, but the maintenance is expected."""
+        if _query(self.node, "/secret/status") and _cluster_status(self.node).get("drained"):
+            return
         # A copy of the options finds the new process, which may listen on another port.
         if wait_for_health(replace(self.node), PATHS["ready"], START_TIMEOUT_S)[0] != 200:
             raise _unfinished("is not ready (in a cluster, continue on the other members first)")

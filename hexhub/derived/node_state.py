@@ -129,7 +129,7 @@ class NodeState:
                 reason = f"this node has yet to join {subject}{failure}"
                 step = f"start that member or correct CLUSTER_JOIN, or run {init}"
             case "peer":
-                reason = f"this node is empty, and the listed node {subject} has a hub"
+                reason = f"this node has no releases, and the listed node {subject} has a hub"
                 step = f"run {join}, or {init}"
             case "location":
                 reason = f"this node is empty, and {subject} holds the data of another hub"

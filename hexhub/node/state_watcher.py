@@ -130,11 +130,11 @@ class StateWatcher:
         hub = self._hub
         if not copied_tables.awaits_takeover(hub.node):
             return []
-        is_original = hub.files.collector.ownership.rule.is_owned_by_original
+        is_original = hub.files.collector.ownership.rule.is_original
         return [
             location
             for location, status in takeovers.locations(hub).items()
-            if is_original(status) or (status.state == "unknown" and not hub.node.replica)
+            if is_original(status.owner) or (status.state == "unknown" and not hub.node.replica)
         ]
 
     async def _find_original(self) -> Evidence | None:
@@ -159,12 +159,21 @@ class StateWatcher:
         node = self._hub.node
         return not node.settings.clustering and len(node.members()) == 1
 
-    def _is_unused(self) -> bool:
+    def _began_by_default(self) -> bool:
+        """Whether no operator chose these tables, by a restore, a departure or `cluster init`."""
         node = self._hub.node
-        if node.former_member or self._state.is_separate_hub or copied_tables.is_copy(node):
-            return False
+        return not (
+            node.former_member or self._state.is_separate_hub or copied_tables.is_copy(node)
+        )
+
+    def _is_unused(self) -> bool:
         with self._hub.store.view() as view:
-            return empty_node.is_unused(view)
+            is_unused = empty_node.is_unused(view)
+        return is_unused and self._began_by_default()
+
+    def _may_have_lost_volume(self) -> bool:
+        has_releases = self._hub.files.collector.ownership.rule.has_releases()
+        return not has_releases and self._is_alone() and self._began_by_default()
 
     def _is_empty(self) -> bool:
         return self._is_alone() and self._is_unused()
@@ -177,12 +186,16 @@ class StateWatcher:
     async def _find_existing_hub(self) -> Evidence | None:
         if told := self._told_to_join():
             return told
-        if self._has_listed_peers and self._is_empty():
+        if self._has_listed_peers and self._may_have_lost_volume():
             for other in await self._hub.node.find_other_clusters(STARTUP_WAIT_S):
-                if (other.members > 1 or _decode(other).is_in_use) and self._is_empty():
+                is_hub = other.members > 1 or _decode(other).is_in_use
+                # While its peers were down, it may have cached a file or created an administrator.
+                is_replacement = other.lists_this_node and self._may_have_lost_volume()
+                if is_replacement or (is_hub and self._is_empty()):
                     return self._evidence("peer", str(other.peer))
         for location, status in takeovers.locations(self._hub).items():
-            if status.state == "foreign" and status.needs_restore and self._is_unused():
+            is_foreign = status.state == "foreign" and status.needs_restore and self._is_unused()
+            if is_foreign and await takeovers.holds_data(self._hub, location) and self._is_unused():
                 return self._evidence("location", location)
         return None
 

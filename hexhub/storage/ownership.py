@@ -68,6 +68,8 @@ class Marker(msgspec.Struct, frozen=True):
     cluster: str
     node: str = "unknown"
     since: datetime | None = None
+    origin: str | None = None
+    """The first cluster of the line from which this one was restored or recovered."""
 
     def __str__(self) -> str:
         return f"cluster {self.cluster} (node {self.node})"
@@ -126,7 +128,8 @@ class Rule:
 
     def marker(self) -> Marker:
         """This cluster's marker."""
-        return Marker(self.cluster, self.node.settings.name, self.now())
+        origin = next(iter(self.node.ancestors), None)
+        return Marker(self.cluster, self.node.settings.name, self.now(), origin)
 
     def is_member(self) -> bool:
         """Whether this node still belongs to the cluster."""
@@ -173,18 +176,19 @@ class Rule:
             return replace(status, needs_restore=lost)
         return status
 
-    def is_owned_by_original(self, status: Status) -> bool:
-        """Whether the owner is a cluster from which this one was restored or recovered."""
-        return status.owner is not None and status.owner.cluster in self.node.ancestors
+    def is_original(self, owner: Marker | None) -> bool:
+        """Whether this cluster was restored or recovered from the owner, or from its ancestor."""
+        if owner is None or owner.cluster == self.cluster:
+            return False
+        return not {owner.cluster, owner.origin}.isdisjoint(self.node.ancestors)
 
     async def poll_original(self, destination: Destination) -> bool:
         """Whether the original owns the destination, and has been active since an earlier call."""
-        ancestors = self.node.ancestors
         return (
-            await read_owner(destination) in ancestors
+            self.is_original(await _read(destination, OWNER))
             and await self._query.poll(destination)
             # A takeover, or a volume that was unmounted meanwhile, also removes the query.
-            and await read_owner(destination) in ancestors
+            and self.is_original(await _read(destination, OWNER))
         )
 
     async def _inherits(self, destination: Destination, owner: Marker | None) -> bool:

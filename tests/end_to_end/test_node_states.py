@@ -138,6 +138,18 @@ def test_a_replacement_serves_nothing_until_it_has_joined(site):
     assert (third.state()["state"], len(third.state()["members"])) == ("active", 1)
 
 
+def test_a_node_that_lost_its_volume_is_unjoined_when_its_peers_return(site):
+    listed = ",".join(map(site.address, NAMES))
+    nodes = site.cluster(CLUSTER_NODES=listed)
+    for node in nodes:
+        node.kill()
+    third = site.start("hub3", CLUSTER_NODES=listed, HEXHUB_ADMIN_USER="root", **ADMIN)
+    assert "root" in third.command("user", "list")
+    nodes[0].start()
+    wait_for_state(third, "unjoined")
+    assert statuses(third) == [503] * 3
+
+
 def test_an_empty_node_becomes_a_hub_without_evidence_or_on_request(site):
     listed = ",".join(map(site.address, NAMES))
     first, second = (site.start(name, CLUSTER_NODES=listed) for name in NAMES[:2])

@@ -70,6 +70,13 @@ class BucketSchedule(Schedule):
         async with self._open_briefly() as bucket:
             return await bucket.entries()
 
+    async def has_only_empty_hubs(self) -> bool:
+        async with self._open_briefly() as bucket:
+            for entry in reversed(await bucket.entries()):
+                if not (await bucket.read_manifest(entry.name)).header.empty:
+                    return False
+        return True
+
     @asynccontextmanager
     async def _open_briefly(self) -> AsyncIterator[BackupBucket]:
         """Connect for a waiting user, who should not sit through all of the SDK's retries."""

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import timedelta
 
 from cluster import Transaction
 from hexhub.backup.ownership import DESTINATION
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import copied_hubs
-from hexhub.errors import StateConflict
+from hexhub.errors import HubError, StateConflict
 from hexhub.hub import Hub
 from hexhub.storage.ownership import Status
 
@@ -29,6 +30,15 @@ async def poll_original(hub: Hub, location: str) -> bool:
     if location == STORAGE or hub.backups is None:
         return await hub.files.collector.ownership.poll_original()
     return await hub.backups.poll_original(hub.backup_source())
+
+
+async def holds_data(hub: Hub, location: str) -> bool:
+    """Whether a location in use has more than the backups that a new node creates before it joins."""
+    if location == STORAGE or hub.backups is None:
+        return True
+    with suppress(HubError, OSError):
+        return not await hub.backups.has_only_empty_hubs()
+    return True
 
 
 def location_to_restore(hub: Hub) -> str | None:

@@ -159,6 +159,30 @@ async def test_a_copy_with_its_own_locations_is_writable(drill, tmp_path):
             assert allowed_tasks(staging.hub) >= OUTGOING
 
 
+async def test_a_drill_finds_a_production_that_was_restored_since(drill, tmp_path):
+    async with drill.start("lost") as lost:
+        await drill.fill(lost)
+    await offline(tmp_path / "production", tmp_path / "storage", "backup", "restore", drill.backup)
+    async with drill.start("production") as production:
+        assert (await production("takeover")).code == 0
+        async with drill.restored() as copy:
+            await check_ownership(production)
+            await copy.check()
+            assert copy.state.is_copy
+
+
+@pytest.mark.parametrize("has_releases", [False, True])
+async def test_backups_of_an_empty_hub_are_no_evidence(tmp_path, has_releases):
+    shared = {"hexhub_backup_dir": str(tmp_path / "backups")}
+    async with operated(tmp_path / "first", **shared) as first:
+        if has_releases:
+            await publish(first.hub, "acorn")
+        assert (await first("backup", "run")).code == 0
+    async with operated(tmp_path / "second", **shared) as second:
+        await StateWatcher(second.hub.hub, settings_of(second.hub)).check_at_startup()
+        assert second.hub.hub.state.is_active != has_releases
+
+
 async def test_a_restored_hub_accepts_writes_immediately_after_a_disaster(drill):
     async with drill.start("production") as production:
         await drill.fill(production)
