@@ -15,6 +15,7 @@ from hexhub.local.mounts import mount_point
 from hexhub.schema import Release
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
+from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.ownership import Ownership, Rule
 
 SAMPLE_SIZE = 10
@@ -23,8 +24,9 @@ VOLUME = "storage-volume"
 
 
 class _Tenant:
-    def __init__(self, node: Node, state: NodeState, *, is_primary: bool) -> None:
+    def __init__(self, node: Node, state: NodeState, storage: Storage, *, is_primary: bool) -> None:
         self._node = node
+        self._cache = storage if isinstance(storage, HybridStorage) else None
         self._state = state
         self._is_primary = is_primary
         if self.predecessor() == node.status().cluster:  # a file-level copy joined its original
@@ -45,7 +47,9 @@ class _Tenant:
         if not (self._is_primary and is_sole_voter) or awaits_takeover(node):
             return []
         with node.store.view() as view:
-            return [each.outer_checksum for each in islice(view.scan(Release), SAMPLE_SIZE)]
+            sample = [each.outer_checksum for each in islice(view.scan(Release), SAMPLE_SIZE)]
+        # The cache may be a local storage that was never migrated, from which the scrub uploads.
+        return [each for each in sample if not (self._cache and self._cache.is_cached(each))]
 
     def is_read_only(self) -> bool:
         return self._state.is_copy
@@ -70,7 +74,7 @@ def enforce(
     node = state.node
     backend = backend_of(storage)
     rule = Rule(node, "storage", clock)
-    tenant = _Tenant(node, state, is_primary=is_primary)
+    tenant = _Tenant(node, state, storage, is_primary=is_primary)
     ownership = Ownership(backend, rule, tenant, private=_was_always_private(config, node))
     backend.guard.policy = ownership
     return ownership

@@ -87,6 +87,10 @@ class HybridStorage:
         """The total size of the objects in the local cache."""
         return self._size + sum(self._pinned.values())
 
+    def is_cached(self, checksum: bytes) -> bool:
+        """Whether the cache's index has the object."""
+        return checksum in self._used or checksum in self._pinned
+
     async def put(self, spooled: Spooled) -> None:
         """Upload to the bucket, then cache the object on a best-effort basis."""
         await self.bucket.put(spooled)

@@ -280,7 +280,7 @@ class Tenant(Protocol):
         ...
 
     def sole_objects(self) -> list[bytes]:
-        """A sample of the hosted objects, if no other member could supply them."""
+        """A sample of the hosted objects that no other member or cache could supply."""
         ...
 
     def is_read_only(self) -> bool:
