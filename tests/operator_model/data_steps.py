@@ -191,11 +191,12 @@ def migrate(site, random):
         return False
     target = "s3" if site.settings["STORAGE_TYPE"] == "local" else "local"
     succeed(random.choice(site.voters), "storage", "migration", "start", "--to", target, *TIMEOUT)
-    site.settings["STORAGE_TYPE"] = target
     for member in site.members:
         assert member.stop() == 0
         member.environment["STORAGE_TYPE"] = target
         member.start()
         site.check()
     succeed(random.choice(site.voters), "storage", "migration", "finish", *TIMEOUT)
+    # Only `finish` copies an upload that was in progress when the migration started.
+    site.settings["STORAGE_TYPE"] = target
     return back_up(site, random)  # an older backup expects its objects in the former storage
