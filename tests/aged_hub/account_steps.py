@@ -245,9 +245,18 @@ async def map_groups(site: Site) -> None:
     fields = {"group": aged.CONTRACTORS, "organization": LARGE_ORG, "role": "read"}
     await site.form("/admin/identity/groups", fields)
     assert site.count(s.Membership, LARGE_ORG) == members
-    await site.command("sso", "move")
     await site.command("sso", "remove", aged.CONTRACTORS)
     assert site.count(s.Membership, LARGE_ORG) == members - site.size.contractors
+
+
+async def move_issuer(site: Site) -> None:
+    """The command visits every account that was provisioned under the earlier URL."""
+    issuer = site.node.settings["HEXHUB_OIDC_ISSUER"]
+    await site.node.restart(HEXHUB_OIDC_ISSUER=f"{issuer}/moved")
+    members = site.count(s.Membership, LARGE_ORG)
+    assert issuer in await site.command("sso", "move")
+    assert site.count(s.Membership, LARGE_ORG) == members
+    await site.node.restart(HEXHUB_OIDC_ISSUER=issuer)
 
 
 STEPS = (

@@ -62,6 +62,7 @@ DATA: Mapping[str, tuple[Step, ...]] = {
         hub_steps.import_advisories,
         account_steps.map_groups,
         account_steps.provision,
+        account_steps.move_issuer,
         removal_steps.move_and_remove,
         run_background_tasks,
     ),

@@ -91,6 +91,10 @@ class Operator:
             response = request(self.nodes.ports(pod)[0], "GET", path)
             return response.body if response.status == 200 else None
 
+    def awaits_restore(self, pod):
+        status = self.shell(f"kubectl exec {pod} -- hexhub cluster status 2>&1 || true")
+        return "hexhub backup restore" in status
+
     def publish(self):
         create = "hexhub key create ci --user mara --permission api:write --json"
         key = json.loads(self.shell(f"kubectl exec hexhub-0 -- {create}"))["secret"]
@@ -169,8 +173,9 @@ def test_installation_restore_and_scaling(operator):
         kubectl delete pvc data-hexhub-0 data-hexhub-1 data-hexhub-2
         kubectl scale statefulset hexhub --replicas=3"""
     )
-    operator.wait_until_ready()
-    assert operator.get("hexhub-0", "/public_key") != public_key
+    for pod in kubelet.VOTERS:
+        until(lambda pod=pod: operator.awaits_restore(pod), f"{pod} finds the backups", 300)
+        assert operator.get(pod, "/public_key") is None
     restore, start, take_over = section("Restore a backup")
     url = "s3://hexhub-backups/production"
     wrong = "/backups,restore.passphraseFile=/run/secrets/hexhub/secret_key_base"

@@ -182,7 +182,10 @@ def test_nodes_that_formed_an_empty_hub_join_the_restored_one(tmp_path):
         with ThreadPoolExecutor() as pool:
             list(pool.map(members.MemberNode.start, cluster))
         cluster.wait_until_healthy()
+        until(lambda: "backup restore" in node.try_command("cluster", "status").stdout, "unjoined")
+        starts = node.log_text().count('"event": "listening"')
         node.create_user("admin")  # as the settings of many hubs do
+        until(lambda: node.log_text().count('"event": "listening"') > starts, "the hub reopens")
         until(lambda: b"backup restore" in node.request("GET", "/health").body, "advice")
         assert node.try_command("takeover").code == node.try_command("backup", "run").code == 5
         assert set(backups.glob("*.tar.gz")) == files

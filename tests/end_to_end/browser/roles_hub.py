@@ -24,7 +24,7 @@ from hexhub import schema as s
 from hexhub.domain.accounts import emails, users
 from hexhub.domain.core import mail_queue
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.sso import identities
+from hexhub.domain.sso import identities, managed_accounts
 from hexhub.formats import outbound_url
 from hexhub.http.dispatch import Dispatcher
 from hexhub.schema.base import schema
@@ -128,7 +128,8 @@ class RolesHub:
     async def links_for(self, role: str) -> list[str]:
         """Create the links that emails and command line clients send to a user of this role."""
         hub, name = self.hub.hub, "outsider" if role == "anonymous" else role
-        self.sso.person = {"sub": name, "preferred_username": name, "email": f"{name}@sso.example"}
+        domain = "example.org" if role == "federated" else "sso.example"
+        self.sso.person = {"sub": name, "preferred_username": name, "email": f"{name}@{domain}"}
         password, confirm, verify = (hub.new_token() for _ in range(3))
         now, store = hub.now(), hub.store
         for token, purpose in ((password, "password"), (confirm, users.CONFIRM)):
@@ -182,6 +183,9 @@ class RolesHub:
         await grants.let_in(hub, "writer")
         for name in ("reader", "federated"):
             await store.transact(identities.link, OPERATOR, name, self.sso.url, name, name, now)
+        # A change of the reported address would cancel the links that `links_for` creates.
+        claim = ("federated", "federated@example.org", now)
+        await store.transact(managed_accounts.record_sso_address, OPERATOR, *claim, verified=False)
         await self.enable_two_factor("colleague")
         members = dict.fromkeys(("reader", "owner", "maintainer", "federated", "colleague"), "read")
         await hub.organization(
