@@ -16,6 +16,7 @@ NEWEST_PYTHON=3.15
 PROGRAMS_DIR=${PROGRAMS_DIR:-$VENV/programs}
 export PATH="$PATH:$PROGRAMS_DIR/bin"
 export OLDEST_MIX_HOME="$PROGRAMS_DIR/mix" CURRENT_MIX_HOME="$PROGRAMS_DIR/mix-current"
+export CURRENT_REBAR3_HOME="$PROGRAMS_DIR/rebar3-current"
 
 # install_test_environment [true]: with `true`, it may install Debian's venv module.
 # Creates .venv with the system's Python, unless PYTHON names another. Distributions build it with
@@ -146,7 +147,7 @@ install_newest_python() {
 }
 
 # install_hex_clients default|release: private copies of Debian 13's Hex (2.0.6) and, for the
-# release tier, of Debian testing's.
+# release tier, of Debian testing's Hex and rebar3.
 install_hex_clients() {
   mkdir -p "$PROGRAMS_DIR"
   {
@@ -154,6 +155,8 @@ install_hex_clients() {
     [ -d "$OLDEST_MIX_HOME/archives" ] || install_oldest_hex "$OLDEST_MIX_HOME" || true
     [ "$1" != release ] || [ -d "$CURRENT_MIX_HOME/archives" ] ||
       install_current_hex "$CURRENT_MIX_HOME" || true
+    [ "$1" != release ] || [ -x "$CURRENT_REBAR3_HOME/bin/rebar3" ] ||
+      install_current_rebar3 "$CURRENT_REBAR3_HOME" || true
   } 9>"$PROGRAMS_DIR/mix.lock"
 }
 
@@ -171,8 +174,8 @@ select_mix() {
 
 install_oldest_hex() {
   conda_install elixir elixir erlang=27 || return # Debian 13 compiles Hex with OTP 27
-  write_wrappers "$1" "$PROGRAMS_DIR/elixir/bin"
-  unpack_debian "$1" trixie erlang-hex && mv "$1/unpacked-archives" "$1/archives"
+  write_wrappers "$1" "$PROGRAMS_DIR/elixir/bin" mix elixir
+  unpack_debian extract_hex "$1" trixie erlang-hex && mv "$1/unpacked-archives" "$1/archives"
 }
 
 # Hex fails on an Elixir or OTP release older than the one that compiled it.
@@ -181,36 +184,43 @@ install_current_hex() {
     say "some tests need a current Hex (installed automatically when micromamba is on PATH)"
     return 1
   fi
-  unpack_debian "$1" forky erlang-hex elixir || return
+  unpack_debian extract_hex "$1" forky erlang-hex elixir || return
   conda_install erlang-current "erlang=$(<"$1/otp-release")" || return
-  write_wrappers "$1" "$1/elixir/bin:$PROGRAMS_DIR/erlang-current/bin"
+  write_wrappers "$1" "$1/elixir/bin:$PROGRAMS_DIR/erlang-current/bin" mix elixir
   mv "$1/unpacked-archives" "$1/archives" # last, because it marks a complete installation
 }
 
-# write_wrappers MIX_HOME PATH: this Erlang must not replace the one that the system's rebar3 runs on.
+# Debian testing compiles rebar3 and Hex with the same OTP release.
+install_current_rebar3() {
+  [ -d "$PROGRAMS_DIR/erlang-current" ] && unpack_debian extract_rebar3 "$1" forky rebar3 || return
+  write_wrappers "$1" "$1/escript:$PROGRAMS_DIR/erlang-current/bin" rebar3
+}
+
+# write_wrappers HOME PATH PROGRAM...: this Erlang must not replace the one that the system's rebar3
+# runs on.
 write_wrappers() {
   local each
   mkdir -p "$1/bin"
-  for each in mix elixir; do
+  for each in "${@:3}"; do
     # shellcheck disable=SC2016
     printf '#!/usr/bin/env bash\nPATH=%q:$PATH exec %s "$@"\n' "$2" "$each" >"$1/bin/$each"
     chmod +x "$1/bin/$each"
   done
 }
 
-# unpack_debian MIX_HOME SUITE PACKAGE...
+# unpack_debian EXTRACTOR HOME SUITE PACKAGE...
 unpack_debian() {
   local log="$PROGRAMS_DIR/install.log"
-  mkdir -p "$1"
+  mkdir -p "$2"
   download_and_unpack "$@" >>"$log" 2>&1 && return
-  say "Hex from Debian $2 could not be installed; details in $log"
+  say "${*:4} from Debian $3 could not be installed; details in $log"
   return 1
 }
 
 # apt runs on private lists, so the system's configuration is untouched.
 download_and_unpack() (
-  home=$1 suite=$2
-  shift 2
+  extract=$1 home=$2 suite=$3
+  shift 3
   work=$(mktemp -d) && trap 'rm -rf "$work"' EXIT && cd "$work" || exit
   # The first source with a plain release name is this machine's Debian mirror.
   # shellcheck disable=SC2016
@@ -224,6 +234,15 @@ download_and_unpack() (
     -o Acquire::Retries=3)
   "${apt[@]}" update && "${apt[@]}" download "$@" || exit
   for each in *.deb; do dpkg-deb -x "$each" root || exit; done
+  "$extract" "$@"
+)
+
+# The extractors run in the subshell of download_and_unpack, and use its variables.
+extract_rebar3() {
+  mkdir -p "$home/escript" && mv root/usr/bin/rebar3 "$home/escript/rebar3"
+}
+
+extract_hex() {
   app=$(find root -name hex.app) && [ -f "$app" ] || exit
   version=$(dpkg-deb -f erlang-hex_*.deb Version)
   name="hex-${version%%[!0-9.]*}"
@@ -232,4 +251,4 @@ download_and_unpack() (
   [[ " $* " == *" elixir "* ]] || exit 0
   otp=$(apt-cache "${apt[@]:2}" show erlang-base | sed -n 's/^Version: [0-9]*:\([0-9]*\).*/\1/p' | sort -n | tail -1)
   [ -n "$otp" ] && echo "$otp" >"$home/otp-release" && mv root/usr/lib/elixir "$home/elixir"
-)
+}

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.end_to_end.blocking_proxy import default_proxy
-from tests.programs import FRUGAL_ERLANG, require
+from tests.programs import FRUGAL_ERLANG, not_installed, require
 from tests.support.node import Output, run
 from tests.support.processes import Started
 
@@ -18,6 +18,17 @@ TIMEOUT_S = 60.0
 def require_rebar3() -> None:
     """Skip without rebar3 on a developer's machine; fail in CI, where it has to be."""
     require("rebar3")
+
+
+def path_with(version: str) -> str:
+    """Return a PATH with the `oldest` rebar3, which is the system's, or the `current` one."""
+    if version == "oldest":
+        require_rebar3()
+        return os.environ["PATH"]
+    folder = Path(os.environ.get("CURRENT_REBAR3_HOME", os.devnull)) / "bin"
+    if not (folder / "rebar3").exists():
+        not_installed("the current rebar3")
+    return f"{folder}:{os.environ['PATH']}"
 
 
 @dataclass(frozen=True)
@@ -48,14 +59,15 @@ class Rebar3Project:
     that entry's `repo_url`; the key it takes from the entry. So a repository of that name sets both.
     """
 
-    def __init__(self, directory: Path, deps: str, repositories: list[Repository]) -> None:
+    def __init__(
+        self, directory: Path, deps: str, repositories: list[Repository], version: str = "oldest"
+    ) -> None:
         """`deps` is the Erlang list of the `deps` option."""
-        require_rebar3()
         self.directory = directory / "project"
         home = directory / "home"
         home.mkdir(parents=True)
         self._environment = {
-            "PATH": os.environ["PATH"],
+            "PATH": path_with(version),
             "HOME": str(home),
             "LANG": "C.UTF-8",
             "TERM": "dumb",
@@ -74,13 +86,13 @@ class Rebar3Project:
             f"{{deps, {deps}}}.\n{{hex, [{{repos, replace, [{terms}]}}]}}.\n"
         )
 
-    def start(self, *arguments: str) -> Started:
+    def start(self, *arguments: str, stdin: int = subprocess.DEVNULL) -> Started:
         """Begin `rebar3 ARGUMENTS`, which waits for something; both of its streams are its output."""
         return Started(
             ["rebar3", *arguments],
             cwd=self.directory,
             env=self._environment,
-            stdin=subprocess.DEVNULL,
+            stdin=stdin,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
