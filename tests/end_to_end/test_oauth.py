@@ -14,7 +14,7 @@ from typing import Any
 import pyotp
 import pytest
 
-from tests.end_to_end import hex_clients
+from tests.end_to_end import hex_clients, rebar3
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.person import Person
 from tests.support.node import PASSWORD, Answer, RunningNode
@@ -248,6 +248,21 @@ def test_the_operator_revokes_sessions_and_resets_two_factor_authentication(
     browser = Person(node)
     assert b"mara" in browser.sign_in("mara", PASSWORD).body
     assert browser.get("/dashboard").status == 200
+
+
+def test_rebar3_signs_in_with_a_device_code(node, account, tmp_path):
+    """The sign-in command is a plugin's, so this calls the client that rebar3 provides for it."""
+    sign_in = f"""
+        Config = (r3_hex_core:default_config())#{{api_url => <<"{node.url}/api">>}},
+        Show = fun(Url, _Code) -> io:format("~s~n", [Url]) end,
+        {{ok, #{{access_token := Token}}}} = r3_hex_api_oauth:device_auth_flow(
+            Config, rebar_hex_auth:client_id(), <<"api repositories">>, Show),
+        io:format("token ~s~n", [Token]), halt()."""
+    project = rebar3.Rebar3Project(tmp_path, "[]", [], version="current")
+    with project.start("shell", "--eval", sign_in, stdin=subprocess.PIPE) as process:
+        account.let_in(shown_address(process))
+        token = next(line.split()[-1] for line in process.stdout if "token " in line)
+    assert node.request("GET", "/repos/acme/names", key=f"Bearer {token}").status == 200
 
 
 def test_the_operator_creates_lists_and_removes_clients(node: RunningNode) -> None:

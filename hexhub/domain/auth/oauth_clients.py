@@ -45,9 +45,15 @@ SEEDED: Mapping[str, OauthClient] = {
             grants=(DEVICE, REFRESH),
             scopes=("api:read", "api:write"),
         ),
+        OauthClient(
+            client_id="b9721cf5-be2f-4a65-bfa5-141698b4b9cf",
+            name="rebar3",
+            grants=(DEVICE, REFRESH, KEY),
+            scopes=("api", "api:read", "api:write", "repositories"),
+        ),
     )
 }
-"""Built-in clients, whose IDs are compiled into Hex and Gleam. A stored row takes precedence."""
+"""Built-in clients, whose IDs are compiled into the build tools. A stored row takes precedence."""
 
 CLI = OauthClient(
     client_id=scopes.CLI_CLIENT_ID,
