@@ -23,6 +23,7 @@ from tests.support.wheel import build_wheel
 pytestmark = pytest.mark.timeout(900)  # the fixtures install packages
 
 TARBALL = package("core")
+PUBLIC_TARBALL = package("open")
 CA = "/var/lib/caddy/.local/share/caddy/pki/authorities/local/root.crt"
 # The hub must not try to reach hex.pm. These are the only settings that the pages do not show.
 NO_UPSTREAM = """mkdir -p /etc/hexhub
@@ -55,6 +56,7 @@ def shared(tmp_path_factory):
     shutil.copy(build_wheel(tmp_path_factory), folder)
     shutil.copy(ROOT / "constraints.txt", folder)
     (folder / "core.tar").write_bytes(TARBALL)
+    (folder / "public.tar").write_bytes(PUBLIC_TARBALL)
     collect, _ = section("install.md", "## Offline installation")
     environment = os.environ | {"PATH": "/usr/bin:/bin"}  # Debian's Python, and this user's index
     subprocess.run(["bash", "-euc", collect], cwd=folder, env=environment, check=True)
@@ -107,6 +109,13 @@ def test_production_page(hub):
     hub.run(f"until {certified}; do sleep 0.2; done")
     assert_serves(hub, hub.key, f"--cacert {CA} https://{HOST}")
     assert anonymous_status(hub) in ("401", "403", "404")
+    assert hub.run("curl -so /dev/null -w '%{http_code}' localhost:4000/metrics").stdout == "401"
+    refusal = hub.run(
+        "KEY=$(hexhub key create public --user mara)\n"
+        'curl -sS -H "Authorization: $KEY" -H "Content-Type: application/octet-stream" '
+        "--data-binary @public.tar localhost:4000/api/publish"
+    )
+    assert "quota" in refusal.stdout
     assert "none are scheduled" not in hub.reports[-1]
     assert f"URL='https://{HOST}'" in hub.run("hexhub doctor client").stdout
     hub.run("until ls /var/backups/hexhub/hexhub-*Z.tar.gz; do sleep 0.2; done")
