@@ -146,18 +146,27 @@ def gleam_publish_curl(target: Target, key: str = KEY_PLACEHOLDER) -> str:
 
 
 def mirror_variables(target: Target) -> str:
-    """The environment variables that point mix and rebar3 at the mirror."""
-    return f"HEX_MIRROR={target.url} HEX_CDN={target.url} HEX_BUILDS_URL={target.url}"
+    """The environment variables for rebar3's packages and for builds.
+
+    HEX_MIRROR is never exported: rebar3 3.28 then replaces the URL of every repository, and stops
+    verifying signatures.
+    """
+    return f"HEX_CDN={target.url} HEX_BUILDS_URL={target.url}"
+
+
+def mix_mirror(target: Target) -> str:
+    """The command that makes mix fetch public packages from the mirror."""
+    return f"mix hex.config mirror_url {target.url}"
 
 
 def mirror(target: Target) -> str:
-    """The command that exports `mirror_variables`."""
-    return f"export {mirror_variables(target)}"
+    """The commands that point mix and rebar3 at the mirror."""
+    return f"export {mirror_variables(target)}\n{mix_mirror(target)}"
 
 
 def mirror_builds(target: Target) -> str:
-    """The command that makes mix install Hex and rebar3 through the mirror."""
-    return f"export HEX_BUILDS_URL={target.url}"
+    """The commands that install Hex and rebar3. Elixir before 1.18 ignores HEX_BUILDS_URL."""
+    return INSTALL_HEX.replace("mix ", f"HEX_MIRROR={target.url} mix ")
 
 
 def mirror_rebar3(target: Target) -> str:

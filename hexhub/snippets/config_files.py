@@ -85,7 +85,11 @@ def dockerfile(target: Target) -> str:
 
 def mirror_dockerfile(target: Target) -> str:
     """Dockerfile steps that fetch dependencies through the mirror."""
-    return f"ENV {commands.mirror_variables(target)}\nRUN {commands.INSTALL_HEX} && mix deps.get"
+    return (
+        f"ENV {commands.mirror_variables(target)}\n"
+        f"RUN {commands.mirror_builds(target)}\n"
+        f"RUN {commands.mix_mirror(target)} && mix deps.get"
+    )
 
 
 def renovate(target: Target) -> str:
@@ -123,6 +127,7 @@ updates:
   - package-ecosystem: mix
     directory: /
     registries: [hub]
+    insecure-external-code-execution: allow
     schedule: {{interval: weekly}}"""
 
 

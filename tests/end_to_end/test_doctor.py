@@ -105,7 +105,7 @@ def test_client_script_accepts_a_configured_machine(node: RunningNode, tmp_path:
     output = machine(node, tmp_path, f"hub {node.url} public\n")
     assert output.code == 0, output
     assert f"ok    the hub is reachable at {node.url}" in output.stdout
-    assert "HEX_MIRROR" not in output.stdout  # this hub has nothing of hex.pm
+    assert "mirror" not in output.stdout  # this hub has nothing of hex.pm
     assert "ok    mix is configured for the hub" in output.stdout
     if shutil.which("ssh-keygen"):
         assert f"ok    the hub's key is {node.fingerprint()}" in output.stdout
@@ -130,7 +130,11 @@ def test_client_script_accepts_a_configured_machine(node: RunningNode, tmp_path:
         ("hexpm:acme {url}/repo/repos/acme x\n", {}, "mix hex.config api_url {url}/api"),
         ("hub {url}\n", {"HEX_MIRROR": "{url}"}, "unset HEX_MIRROR"),
         ("hub {url}\n", {"HEX_UNSAFE_REGISTRY": "1"}, "unset HEX_UNSAFE_REGISTRY"),
-        ("hub {url}\n", {"HEX_MIRROR": "{url}/repo"}, "export HEX_MIRROR={url}"),
+        (
+            "hub {url}\n",
+            {"HEX_MIRROR": "{url}/repo"},
+            "unset HEX_MIRROR HEX_MIRROR_URL; mix hex.config mirror_url {url}",
+        ),
         ("hub {url}\n", {"HEX_API_KEY": "no-such-key"}, "create a new key at {url}/dashboard/keys"),
         ("hub {url}\n", {"HEX_CACERTS_PATH": "/no/such"}, "set it to a CA certificate file"),
         ("hub {url} SHA256:other x\n", {}, "curl -fsSo hub.pem {url}/public_key && mix hex.repo "),

@@ -45,12 +45,12 @@ async def test_the_set_up_page_has_the_lines_of_both_faces(pair: Pair) -> None:
     url = pair.hub.hub.url
     page = (await pair.get("/setup", accept="text/html")).body.decode()
     page = re.sub("<[^>]+>", "", page)
-    assert f"export HEX_MIRROR={url} HEX_CDN={url} HEX_BUILDS_URL={url}" in page
+    assert f"export HEX_CDN={url} HEX_BUILDS_URL={url}\nmix hex.config mirror_url {url}" in page
     assert f"mix hex.repo set hexpm --url {url}/repo --public-key hub.pem" in page
 
 
 async def test_a_hub_without_an_upstream_does_not_speak_of_one(hub: TestHub) -> None:
     health = await hub.nobody.get("/health")
     assert "upstream" not in health.value["parts"]
-    assert b"HEX_MIRROR" not in (await hub.nobody.get("/setup", accept="text/html")).body
+    assert b"mirror_url" not in (await hub.nobody.get("/setup", accept="text/html")).body
     assert "hexhub_mirror" not in (await hub.nobody.get("/metrics")).body.decode()

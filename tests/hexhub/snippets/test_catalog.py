@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import yaml
 
 from hexhub.snippets import CATALOG, Target, render
 from tests.hexhub import hubs
@@ -119,6 +120,20 @@ def test_a_snippet_changes_one_release_in_the_selected_repository(target):
 @pytest.mark.parametrize("target", [PRIVATE, CLOSED])
 def test_docker_removes_the_key_in_the_same_layer(target):
     assert render("docker", target).endswith(f"&& mix hex.repo remove {target.repository}")
+
+
+def test_hex_mirror_is_set_only_for_installing_builds():
+    """rebar3 3.28 would apply it to every repository, and stop verifying signatures."""
+    pages = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
+    texts = [page.read_text() for page in pages] + [render(name, PUBLIC) for name in CATALOG]
+    for text in texts:
+        assert not re.findall(r"HEX_\w*MIRROR\w*(?:: |=(?!\S+ mix local\.)).*", text)
+
+
+def test_dependabot_may_evaluate_mix_files():
+    """With a registry and without this option, its Hex parser aborts."""
+    (update,) = yaml.safe_load(render("dependabot", PRIVATE))["updates"]
+    assert update["insecure-external-code-execution"] == "allow"
 
 
 def test_forgejo_installs_node_before_the_first_action():

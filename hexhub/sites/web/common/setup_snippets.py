@@ -26,6 +26,10 @@ REPO_ONLY_NOTE = (
 UPSTREAM_NOTE = (
     "Use your API key for this hub, not the vendor's. mix.exs and mix.lock stay the same."
 )
+DEPENDABOT_NOTE = (
+    "Dependabot runs mix.exs files, also those of Git dependencies, and refuses to do so with a "
+    "registry unless you allow it. That code can read the key, so use one that can only fetch."
+)
 MCP_NOTE = "Use an API key with the mcp permission, which can only read packages and documentation."
 
 
@@ -191,7 +195,9 @@ def tools(target: Target, gleam_entries: str | None = None) -> dict[str, list[St
             step("mcp-stdio", "Connect over standard input and output"),
         ],
         "Renovate": [step("renovate", "Add the registry", _renovate_note(target))],
-        "Dependabot": [step("dependabot", "Add the registry", secret_note)],
+        "Dependabot": [
+            step("dependabot", "Add the registry", f"{secret_note} {DEPENDABOT_NOTE}".strip())
+        ],
     }
 
 
