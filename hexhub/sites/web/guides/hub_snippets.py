@@ -16,6 +16,7 @@ from hexhub.sites.web.guides.manual import Page, SnippetBlock
 
 TRANSPARENT_MIRROR = frozenset({"mirror", "mirror-rebar3", "mirror-docker"})
 """Snippets that fetch from the root URL, to which clients send no key."""
+MIRROR = TRANSPARENT_MIRROR | {"mirror-builds"}
 NO_UPSTREAM = "This hub has no upstream, so it serves only the packages that were published here."
 KEY_REQUIRED = (
     "This hub requires an API key, and clients send none to a mirror. "
@@ -61,8 +62,10 @@ def fill(call: Call, page: Page, *, allow_public: bool) -> FilledPage:
 
 
 def _step(hub: Hub, block: SnippetBlock, repository: str) -> Step:
+    if block.name in MIRROR and hub.mirror is None:
+        return Step(block.heading, "", NO_UPSTREAM)
     if block.name in TRANSPARENT_MIRROR and not setup.is_mirror_open(hub):
-        return Step(block.heading, "", NO_UPSTREAM if hub.mirror is None else KEY_REQUIRED)
+        return Step(block.heading, "", KEY_REQUIRED)
     text = setup_snippets.snippet(block.name, hub, repository)
     note = setup_snippets.old_hex_note(hub.url) if "--no-oauth-exchange" in text else ""
     return Step(block.heading, text, note)
