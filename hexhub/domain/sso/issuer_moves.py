@@ -16,7 +16,7 @@ from hexhub.domain.core import scim_token
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.core.suspension_state import PROVIDER
 from hexhub.domain.sso import group_roles, identities, managed_accounts, providers, scim
-from hexhub.schema import Identity, ScimAccount, ScimUser
+from hexhub.schema import Identity, ScimAccount, ScimGroup, ScimUser
 
 
 class Step(NamedTuple):
@@ -61,11 +61,21 @@ def apply(tx: Transaction, steps: Sequence[Step], required_group: str | None, no
         elif row is None:
             scim.deprovision_account(tx, origin, account, now)
         else:
-            was_member = required_group in group_roles.groups_of_user(tx, username)
-            group_roles.withdraw_claims(
-                tx, username, scim.group_names(tx, row.id), now, lasting=True
-            )
+            current = scim.group_names(tx, row.id)
+            missing = set(group_roles.scim_groups(tx, username)).difference(current)
+            # Only the removal from a group that still exists is a decision about this user.
+            dissolved = {name for name in missing if not _is_group(tx, name)}
+            group_roles.withdraw_claims(tx, username, (*current, *dissolved), now, lasting=True)
+            group_roles.withdraw_claims(tx, username, current, now, lasting=False)
             scim.sync_account(tx, origin, account, row, now)
-            if was_member and required_group not in group_roles.groups_of_user(tx, username):
+            if required_group in missing - dissolved:
                 suspension.add(tx, origin, username, PROVIDER, now)
     return done
+
+
+def _is_group(view: View, name: str) -> bool:
+    """Whether a SCIM group has this display name, external ID or ID."""
+    named = scim.look_up(view, ScimGroup, "name", name)  # ignores case, unlike a mapping
+    return any(group.display_name.strip() == name for group in named) or any(
+        scim.look_up(view, ScimGroup, index, name) for index in ("external", "id")
+    )

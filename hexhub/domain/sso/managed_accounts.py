@@ -13,7 +13,7 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import emails, users
+from hexhub.domain.accounts import emails, suspension, users
 from hexhub.domain.core import suspension_state, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.sso import group_roles
@@ -162,6 +162,13 @@ def sync(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
             return
         emails.assign(tx, origin, user.username, wanted, former, now)
     _store(tx, user.username, replace(facts.addresses, applied=wanted), now)
+
+
+def resume(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
+    """Resume an account, and apply the address that the directory reported meanwhile."""
+    user = suspension.resume(tx, origin, username, now)
+    sync(tx, origin, user.username, now)
+    return users.find(tx, user.username)
 
 
 def release(tx: Transaction, origin: Origin, address: str, now: datetime, *, but: str = "") -> bool:

@@ -12,6 +12,7 @@ from hexhub.domain.accounts import emails, organization_keys, organizations, sus
 from hexhub.domain.accounts.missing_admins import HUB
 from hexhub.domain.auth import keys
 from hexhub.domain.core import validation
+from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Invalid
 from hexhub.http import parameters
 from hexhub.http.call import Call
@@ -137,7 +138,7 @@ async def suspend_user(call: Call) -> StreamResponse:
 async def resume_user(call: Call) -> StreamResponse:
     """Resume a suspended account and its keys."""
     user = await call.hub.store.transact(
-        suspension.resume, operator_origin(call), call.path["name"], call.now
+        managed_accounts.resume, operator_origin(call), call.path["name"], call.now
     )
     return json_response({"user": _user(user)})
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import emails, organizations, suspension, users
+from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats import group_advice
 from hexhub.http.call import Call
@@ -104,7 +105,7 @@ async def change_user(call: Call) -> StreamResponse:
         case "suspend":
             await revoke(suspension.suspend, call.origin, name, call.now)
         case "resume":
-            await call.hub.store.transact(suspension.resume, call.origin, name, call.now)
+            await call.hub.store.transact(managed_accounts.resume, call.origin, name, call.now)
         case "enable":
             await call.hub.store.transact(users.enable, call.origin, name, call.now)
         case "promote" | "demote":

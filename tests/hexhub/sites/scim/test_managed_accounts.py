@@ -162,6 +162,47 @@ async def test_a_move_applies_the_requests_that_an_earlier_release_ignored(tmp_p
         found = [account(scim, name) for name in (*names, "not_provisioned")]
         assert [each.admin for each in found] == [False, False, True, True, True]
         assert [each.disabled for each in found] == [False, True, True, False, False]
+        (listed,) = (await sso_status.load(hub)).detached_accounts  # or deleted without groups
+        assert listed.name == "not_provisioned"
+
+
+@pytest.mark.parametrize("change", ["remove", "delete", "rename"])
+async def test_a_move_suspends_only_for_a_removal_from_the_required_group(
+    tmp_path, monkeypatch, change
+):
+    async with (
+        directing(tmp_path, hexhub_oidc_required_group="staff") as scim,
+        providing() as moved,
+    ):
+        ada = await scim.add("ada", "ada")
+        group = f"/Groups/{await scim.group('staff', ada)}"
+        await scim.sign_in("ada", "ada", groups=["staff"])
+        change_issuer(scim, moved)
+        with monkeypatch.context() as earlier:
+            earlier.setattr(scim_users, "earlier_issuer", lambda *_: None)
+            if change == "delete":
+                await scim.ask("DELETE", group)
+            elif change == "rename":
+                await scim.change(group, {"op": "replace", "path": "displayName", "value": "Staff"})
+            else:
+                await scim.change(group, {"op": "remove", "path": f'members[value eq "{ada}"]'})
+        await move(scim)
+        assert account(scim, "ada").disabled == (change == "remove")
+        if change != "remove":
+            await scim.sign_in("ada", "ada", groups=["staff"])
+            with scim.hub.hub.store.view() as view:
+                assert "staff" in group_roles.groups_of_user(view, "ada")
+
+
+async def test_resuming_applies_an_address_that_changed_meanwhile(tmp_path):
+    async with directing(tmp_path) as scim:
+        vera = await scim.add("vera", "1")
+        admin = await scim.hub.user("root", admin=True, permissions=("admin",))
+        command = RemoteNode(scim.hub, scim.hub.folder, admin.authorization)
+        assert (await command("user", "suspend", "vera")).code == 0
+        await set_address(scim, vera, "new@acme.example")
+        assert (await command("user", "resume", "vera")).code == 0
+        assert account(scim, "vera").verified_addresses == ("new@acme.example",)
 
 
 async def test_a_stranger_at_a_new_provider_does_not_inherit_a_scim_user(tmp_path):
