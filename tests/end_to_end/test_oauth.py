@@ -28,7 +28,7 @@ WAIT_S = 120.0
 
 @dataclass(frozen=True)
 class Account:
-    """Mara at her browser, with two-factor authentication on."""
+    """A signed-in user with two-factor authentication."""
 
     browser: Person
     secret: str
@@ -47,10 +47,15 @@ class Account:
 
 @pytest.fixture(scope="module")
 def account(node: RunningNode) -> Account:
-    node.create_user("mara")
+    created = create_account(node, "mara")
     node.create_organization("acme", admin="mara")
+    return created
+
+
+def create_account(node: RunningNode, name: str) -> Account:
+    node.create_user(name)
     browser = Person(node)
-    browser.sign_in("mara", PASSWORD)
+    browser.sign_in(name, PASSWORD)
     page = browser.submit(browser.get("/dashboard/security"), "/dashboard/security/begin")
     (shown,) = set(re.findall(r"<code>((?:[A-Z2-7]{4} ?){8})</code>", page.body.decode()))
     secret = str(shown).replace(" ", "")
@@ -240,13 +245,14 @@ def test_an_exchanged_key_fetches_and_survives_a_restart(
 
 
 def test_the_operator_revokes_sessions_and_resets_two_factor_authentication(
-    node: RunningNode, account: Account
+    node: RunningNode,
 ) -> None:
-    node.command("user", "sign-out", "mara")
+    account = create_account(node, "olaf")  # the other tests need their user's session
+    node.command("user", "sign-out", "olaf")
     assert b"Sign in" in account.browser.get("/dashboard").body
-    node.command("user", "two-factor-off", "mara")
+    node.command("user", "two-factor-off", "olaf")
     browser = Person(node)
-    assert b"mara" in browser.sign_in("mara", PASSWORD).body
+    assert b"olaf" in browser.sign_in("olaf", PASSWORD).body
     assert browser.get("/dashboard").status == 200
 
 
