@@ -10,6 +10,19 @@ KEY_PLACEHOLDER = "KEY"
 
 
 @dataclass(frozen=True, slots=True)
+class Vendor:
+    """A mirrored repository, which keeps its vendor's signature."""
+
+    name: str
+    organization: str
+    """The organization whose members and keys can fetch from it."""
+    fingerprint: str = "VENDOR_FINGERPRINT"
+    public_key: str = "VENDOR_PUBLIC_KEY"
+    is_organization: bool = False
+    """Whether it is a hex.pm organization, which projects name with `organization:`."""
+
+
+@dataclass(frozen=True, slots=True)
 class Target:
     """A repository of a hub. The defaults are placeholders for the reader to replace."""
 
@@ -25,6 +38,18 @@ class Target:
     policy: str = "POLICY"
     retired_fingerprints: tuple[str, ...] = ("OLD_FINGERPRINT",)
     publish_key: str = KEY_PLACEHOLDER
+    other_organizations: tuple[str, ...] = ()
+    """The organizations that a setup covers in addition to `repository`."""
+    vendors: tuple[Vendor, ...] = ()
+    has_upstream: bool = True
+    has_sources: bool = False
+    """Whether the hub mirrors Git dependencies, NIFs and tools."""
+    anonymous_mirror: bool = True
+
+    @property
+    def organizations(self) -> tuple[str, ...]:
+        """Every organization that a setup covers."""
+        return (self.repository, *self.other_organizations) if self.private else ()
 
     @property
     def private(self) -> bool:
