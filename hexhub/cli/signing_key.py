@@ -129,7 +129,8 @@ def _format_steps(steps: dict[str, Any]) -> str:
             f"The signing key of {steps['url']} is now {steps['fingerprint']}",
             "With mix, run:",
             text["mix-replace-key"],
-            "With rebar3, replace repo_public_key in each of the hub's entries in rebar.config:",
+            "With rebar3, run the laptop setup again. If a rebar.config lists the hub's "
+            "repositories, also replace repo_public_key in each entry:",
             text["rebar3-repository"],
             "Then run:",
             text["rebar3-refresh"],

@@ -1,18 +1,19 @@
 """The commands and configuration that users copy from the web UI, emails, the CLI and the manual.
 
-Each snippet performs one action on one repository. Tests enumerate `CATALOG` and pass every entry
-to the tool that consumes it.
+`recipes` has each tool's complete setup. Every other snippet performs one action on one repository.
+Tests enumerate `CATALOG` and pass every entry to the tool that consumes it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 
-from hexhub.snippets import ci_workflows, commands, config_files, organizations
-from hexhub.snippets.target import KEY_PLACEHOLDER, Target
+from hexhub.snippets import ci_workflows, commands, config_files, organizations, setups
+from hexhub.snippets.target import KEY_PLACEHOLDER, Target, Vendor
 
-__all__ = ["CATALOG", "KEY_PLACEHOLDER", "Snippet", "Target", "render"]
+__all__ = ["CATALOG", "KEY_PLACEHOLDER", "Snippet", "Target", "Vendor", "render"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +30,17 @@ class Snippet:
 
 
 CATALOG = {
+    **{
+        f"{tool}-{form.__name__}": Snippet(partial(form, tool), file)
+        for tool in setups.TOOLS
+        for form, file in (
+            (setups.laptop, ""),
+            (setups.undo, ""),
+            (setups.project, ""),
+            (setups.docker, "Dockerfile"),
+            (setups.ci, ""),
+        )
+    },
     "mix-repository": Snippet(commands.mix_repository),
     "mix-upstream": Snippet(commands.mix_upstream),
     "mix-dependency": Snippet(config_files.mix_dependency, "mix.exs"),
@@ -42,20 +54,15 @@ CATALOG = {
     "mix-sign-in": Snippet(organizations.sign_in),
     "organization-dependency": Snippet(organizations.dependency, "mix.exs"),
     "organization-fetch": Snippet(organizations.fetch),
-    "organization-docker": Snippet(organizations.dockerfile, "Dockerfile"),
     "rebar3-refresh": Snippet(commands.rebar3_refresh),
     "rebar3-repository": Snippet(config_files.rebar3_repository, "rebar.config"),
     "rebar3-dependency": Snippet(config_files.rebar3_dependency, "rebar.config"),
     "rebar3-plugin": Snippet(config_files.rebar3_plugin, "rebar.config"),
-    "rebar3-key": Snippet(config_files.rebar3_key, "~/.config/rebar3/hex.config"),
-    "rebar3-environment": Snippet(commands.rebar3_environment),
     "rebar3-publish": Snippet(commands.rebar3_publish),
     "gleam-dependency": Snippet(config_files.gleam_dependency, "gleam.toml"),
     "gleam-publish": Snippet(commands.gleam_publish),
     "gleam-publish-curl": Snippet(commands.gleam_publish_curl),
-    "gleam-key": Snippet(config_files.netrc, "~/.netrc"),
     "gleam-trusted": Snippet(ci_workflows.gleam_trusted),
-    "docker": Snippet(config_files.dockerfile, "Dockerfile"),
     "github-fetch": Snippet(ci_workflows.github_fetch, ".github/workflows/ci.yml"),
     "github-publish": Snippet(ci_workflows.github_publish, ".github/workflows/publish.yml"),
     "github-trusted": Snippet(ci_workflows.github_trusted, ".github/workflows/publish.yml"),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from textwrap import indent
 
-from hexhub.snippets import commands, organizations
+from hexhub.snippets import commands, recipes, setups
 from hexhub.snippets.target import Target
 
 IMAGE = "elixir:1.18"
@@ -21,7 +21,6 @@ SETUP_BEAM = """\
     elixir-version: "1.18"
 """
 SECRET_ENV = "  env:\n    HUB_KEY: ${{ secrets.HUB_KEY }}\n"
-USE_STORED_KEY = 'HEX_API_KEY="$HUB_KEY"'
 GITLAB_PUBLISH = f"publish:\n  image: {IMAGE}\n  rules:\n    - if: $CI_COMMIT_TAG\n"
 
 
@@ -36,35 +35,39 @@ def token_exchange(target: Target) -> str:
 
 def github_fetch(target: Target) -> str:
     """A GitHub workflow that fetches dependencies from the hub and runs the tests."""
-    steps = CHECKOUT + SETUP_BEAM + _run([*_fetch(target, "HUB_KEY"), "mix test"])
+    steps = _github_steps(target) + _run([*setups.job_steps("mix", target), "mix test"])
     steps += SECRET_ENV if target.needs_key else ""
     return "name: Test\non: push\n" + _job("test", "runs-on: ubuntu-latest", steps)
 
 
 def github_publish(target: Target) -> str:
     """A GitHub workflow that publishes a tag with a stored API key."""
-    steps = CHECKOUT + SETUP_BEAM + _run([USE_STORED_KEY, *_publish(target)]) + SECRET_ENV
+    steps = _github_steps(target) + _run(_publish(target)) + SECRET_ENV
     return ON_TAG + _job("publish", "runs-on: ubuntu-latest", steps)
 
 
 def github_trusted(target: Target) -> str:
     """A GitHub workflow that publishes a tag with trusted publishing."""
-    return _github_with_id_token(_trusted_step(target))
+    return _github_with_id_token(target, _trusted_step(target))
 
 
 def github_workload(target: Target) -> str:
     """A GitHub workflow that fetches and publishes with the workload identity of Hex 2.6."""
     publish = commands.mix_task(target, "hex.publish") + " --yes"
-    step = _run(
-        [commands.INSTALL_HEX, *organizations.replace_hexpm(target), "mix deps.get", publish]
-    )
+    prepare = [*recipes.install_builds(target), *recipes.replace_hexpm(target)]
+    step = _run([*prepare, "mix deps.get", publish])
     return _github_with_id_token(
-        f"{step}  env:\n    HEX_WORKLOAD_IDENTITY_AUDIENCE: {target.url}\n"
+        target, f"{step}  env:\n    HEX_WORKLOAD_IDENTITY_AUDIENCE: {target.url}\n"
     )
 
 
-def _github_with_id_token(step: str) -> str:
-    steps = CHECKOUT + SETUP_BEAM + step
+def _github_steps(target: Target) -> str:
+    mirror = f"    hexpm-mirrors: {target.url}\n" if target.has_upstream else ""
+    return CHECKOUT + SETUP_BEAM + mirror
+
+
+def _github_with_id_token(target: Target, step: str) -> str:
+    steps = _github_steps(target) + step
     job = _job("publish", "runs-on: ubuntu-latest\nenvironment: release", steps)
     return f"{ON_TAG}permissions:\n  contents: read\n  id-token: write\n{job}"
 
@@ -80,17 +83,17 @@ def forgejo_trusted(target: Target) -> str:
 
 def gitlab_fetch(target: Target) -> str:
     """A GitLab job that fetches dependencies from the hub and runs the tests."""
-    return f"test:\n  image: {IMAGE}\n" + _script([*_fetch(target, "HUB_KEY"), "mix test"])
+    return f"test:\n  image: {IMAGE}\n" + _script([*setups.job_steps("mix", target), "mix test"])
 
 
 def gitlab_publish(target: Target) -> str:
     """A GitLab job that publishes with a stored API key."""
-    return GITLAB_PUBLISH + _script([USE_STORED_KEY, *_publish(target)])
+    return GITLAB_PUBLISH + _script(_publish(target))
 
 
 def gitlab_trusted(target: Target) -> str:
     """A GitLab job that publishes with trusted publishing."""
-    script = ["apt-get update && apt-get install -y jq", token_exchange(target), *_publish(target)]
+    script = ["apt-get update && apt-get install -y jq", *_publish_trusted(target)]
     return (
         f"{GITLAB_PUBLISH}  id_tokens:\n    HUB_TOKEN:\n      aud: {target.url}\n{_script(script)}"
     )
@@ -101,17 +104,18 @@ def gleam_trusted(target: Target) -> str:
     return f"{token_exchange(target)}\n{commands.gleam_publish_curl(target, '$HEX_API_KEY')}"
 
 
-def _fetch(target: Target, key_variable: str) -> list[str]:
-    repository = commands.mix_repository(replace(target, read_key=f'"${key_variable}"'))
-    return [commands.INSTALL_HEX, repository, "mix deps.get"]
-
-
 def _publish(target: Target) -> list[str]:
+    """Fetch and publish with HUB_KEY. A publishing job's key reads only its own organization."""
+    vendors = tuple(each for each in target.vendors if each.organization == target.repository)
     return [
-        f"export HEX_API_KEY HEX_API_URL={target.url}/api",
-        *_fetch(target, "HEX_API_KEY"),
+        f'export HEX_API_KEY="$HUB_KEY" HEX_API_URL={target.url}/api',
+        *setups.job_steps("mix", replace(target, other_organizations=(), vendors=vendors)),
         commands.mix_task(target, "hex.publish") + " --yes",
     ]
+
+
+def _publish_trusted(target: Target) -> list[str]:
+    return [token_exchange(target), 'export HUB_KEY="$HEX_API_KEY"', *_publish(target)]
 
 
 def _trusted_step(target: Target) -> str:
@@ -119,7 +123,7 @@ def _trusted_step(target: Target) -> str:
         'HUB_TOKEN=$(curl -fsS -H "Authorization: bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" \\\n'
         f'  "$ACTIONS_ID_TOKEN_REQUEST_URL&audience={target.url}" | jq -re .value)'
     )
-    return _run([request_token, token_exchange(target), *_publish(target)])
+    return _run([request_token, *_publish_trusted(target)])
 
 
 def _run(lines: list[str]) -> str:

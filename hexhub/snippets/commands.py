@@ -5,9 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hexhub.formats.shell import quote_argument
+from hexhub.snippets import recipes
 from hexhub.snippets.target import KEY_PLACEHOLDER, Target
-
-INSTALL_HEX = "mix local.hex --force && mix local.rebar --force"
 
 
 def _with_api(target: Target, command: str) -> str:
@@ -22,27 +21,16 @@ def mix_task(target: Target, task: str) -> str:
 
 
 def mix_repository(target: Target) -> str:
-    """The commands that configure mix to fetch from the repository."""
+    """The commands that add only this repository to mix."""
     if target.private:
-        # One repository per organization: Hex 2.3 to 2.4.2 reject `repo: "hub:ORG"`.
-        return (
-            f"mix hex.repo add {target.repository} {target.repository_url}"
-            f" --fetch-public-key {target.fingerprint} --auth-key {target.read_key}"
-        )
-    # Without the flag, Hex exchanges the key of `hexpm` for a token at hex.pm's API.
-    auth = f" --auth-key {target.read_key} --no-oauth-exchange" if target.needs_key else ""
-    return (
-        f"curl -fsSo hub.pem {target.url}/public_key\n"
-        f"mix hex.repo set hexpm --url {target.repository_url} --public-key hub.pem{auth}"
-    )
+        return recipes.add_organization(target, target.repository, target.read_key)
+    steps = [*recipes.replace_hexpm(target), *recipes.authenticate_hexpm(target, target.read_key)]
+    return " &&\n".join(steps)
 
 
 def mix_upstream(target: Target) -> str:
-    """The command that makes mix fetch a vendor's packages from the hub, with the vendor's key."""
-    return (
-        f"mix hex.repo add {target.repository} {target.url}/upstreams/{target.repository}"
-        f" --fetch-public-key {target.fingerprint} --auth-key {target.read_key}"
-    )
+    """The command that adds only this vendor's repository to mix."""
+    return recipes.add_vendor(target, target.repository, target.fingerprint, target.read_key)
 
 
 def mix_replace_key(target: Target) -> str:
@@ -107,17 +95,6 @@ def mix_policy(target: Target) -> str:
     )
 
 
-def rebar3_environment(target: Target) -> str:
-    """The command that makes rebar3 look up public packages on the hub.
-
-    An organization's setup needs it too: rebar3 falls back to `hexpm` for a private name. The root
-    URL has hex.pm's signatures, so `rebar.config` needs no second key.
-    """
-    return f"export HEX_CDN={target.url}" + (
-        "" if target.private and target.anonymous_read else "/repo"
-    )
-
-
 def rebar3_publish(target: Target) -> str:
     """The commands that publish a package to the hub with rebar3."""
     return _with_api(target, f"rebar3 hex publish --repo {target.repository} --yes")
@@ -165,8 +142,8 @@ def mirror(target: Target) -> str:
 
 
 def mirror_builds(target: Target) -> str:
-    """The commands that install Hex and rebar3. Elixir before 1.18 ignores HEX_BUILDS_URL."""
-    return INSTALL_HEX.replace("mix ", f"HEX_MIRROR={target.url} mix ")
+    """The commands that install Hex and rebar3 through the hub."""
+    return " && ".join(recipes.install_builds(target))
 
 
 def mirror_rebar3(target: Target) -> str:
@@ -186,8 +163,7 @@ def sources_git(target: Target) -> str:
 
 def sources_install(target: Target) -> str:
     """The command that installs a project's precompiled NIFs and tools."""
-    url = f"{target.url}/sources/-/install.exs"
-    return f'script=$(mktemp) && curl -fsSo "$script" {url} && elixir "$script"'
+    return " && ".join(recipes.install_downloads(target))
 
 
 def lock_check(target: Target) -> str:

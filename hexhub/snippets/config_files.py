@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import replace
-from urllib.parse import urlsplit
 
 from hexhub.domain.catalog import snippets as dependencies
 from hexhub.formats import git_names
@@ -39,48 +37,24 @@ def gleam_dependencies(url: str, release: Release, pinned: Sequence[Release] | N
     return "\n".join(lines)
 
 
-def netrc(target: Target) -> str:
-    """The credentials that Git sends to the hub."""
-    host = urlsplit(target.url).hostname
-    return f"machine {host} login {git_names.NETRC_LOGIN} password {target.read_key}"
-
-
 def rebar3_dependency(target: Target) -> str:
     """The rebar.config `deps` term for the target package."""
     return f"{{deps, [{dependencies.rebar(target.package, target.package, target.version)}]}}."
 
 
 def rebar3_plugin(_target: Target) -> str:
-    """The rebar.config entry for the publishing plugin."""
-    return "{project_plugins, [rebar3_hex]}."
+    """The rebar.config entries for the publishing plugin."""
+    return "{project_plugins, [rebar3_hex]}.\n{hex, [{doc, edoc}]}."
 
 
 def rebar3_repository(target: Target) -> str:
-    """The rebar.config repository entry. It includes `doc`: a second `hex` term would hide it."""
+    """The entry of a project that lists its repositories itself. A second `hex` term is ignored."""
     fields = {"name": target.repository, "api_url": f"{target.url}/api"}
     if target.private:
         fields |= {"api_repository": target.repository, "repo_url": target.repository_url}
     fields["repo_public_key"] = target.public_key.strip()
     entries = ",\n".join(f'  {name} => <<"{value}">>' for name, value in fields.items())
     return f"{{hex, [{{doc, edoc}}, {{repos, [#{{\n{entries}\n}}]}}]}}."
-
-
-def rebar3_key(target: Target) -> str:
-    """The rebar3 configuration that holds the repository's read key."""
-    return f'#{{<<"{target.repository}">> => #{{repo_key => <<"{target.read_key}">>}}}}.'
-
-
-def dockerfile(target: Target) -> str:
-    """Dockerfile steps that fetch dependencies, with any key as a build secret."""
-    with_secret = replace(target, read_key='"$(cat /run/secrets/hub_key)"')
-    # ADD replaces the download of the public key, because slim images have no curl.
-    configure = commands.mix_repository(with_secret).splitlines()[-1]
-    download = "" if target.private else f"ADD {target.url}/public_key hub.pem\n"
-    steps, mount = [configure, "mix deps.get"], ""
-    if target.needs_key:
-        mount = "--mount=type=secret,id=hub_key \\\n    "
-        steps.append(f"mix hex.repo remove {target.repository}")  # or the layer would store the key
-    return f"RUN {commands.INSTALL_HEX}\n{download}RUN {mount}" + " \\\n    && ".join(steps)
 
 
 def mirror_dockerfile(target: Target) -> str:

@@ -113,7 +113,8 @@ class Machine:
 class Builds:
     """The Hex and the rebar3 of this machine as `installs/` has them, signed by a key of our own."""
 
-    def __init__(self, elixir: str = "1.14.0") -> None:
+    def __init__(self, elixir: str = "1.14.0", hex_home: Path | None = None) -> None:
+        home = hex_home or Path(mix_home())
         self._key = rsa.generate_private_key(65537, 2048)
         self.public_key = signing_key.public_key_pem(self._key)
         rebar3 = shutil.which("rebar3")
@@ -121,9 +122,9 @@ class Builds:
         script = Path(rebar3).read_bytes()
         # Newer Elixir versions read unsigned lists that also name the oldest OTP release.
         builds = (
-            ("hex-1.x.csv", "", "hex-9.9.9.ez", _hex_archive("hex-9.9.9")),
+            ("hex-1.x.csv", "", "hex-9.9.9.ez", _hex_archive("hex-9.9.9", home)),
             ("rebar3-1.x.csv", "", "rebar3-9.9.9", script),
-            ("hex.csv", ",25", "hex-9.9.9-otp-25.ez", _hex_archive("hex-9.9.9-otp-25")),
+            ("hex.csv", ",25", "hex-9.9.9-otp-25.ez", _hex_archive("hex-9.9.9-otp-25", home)),
             ("rebar.csv", ",25", "rebar3-9.9.9-otp-25", script),
         )
         self.files: dict[str, bytes] = {}
@@ -136,9 +137,9 @@ class Builds:
                 self.files[f"/installs/{listing}.signed"] = signature
 
 
-def _hex_archive(name: str) -> bytes:
+def _hex_archive(name: str, home: Path) -> bytes:
     """The installed Hex as an archive of this name."""
-    (ebin,) = (Path(mix_home()) / "archives").glob("hex*/hex*/ebin")
+    (ebin,) = (home / "archives").glob("hex*/hex*/ebin")
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w") as archive:
         for file in sorted(ebin.iterdir()):

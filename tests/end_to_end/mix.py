@@ -47,11 +47,6 @@ def require_mix() -> None:
         programs.cannot(reason)
 
 
-def hex_predates_oauth() -> bool:
-    """Whether the installed Hex is older than 2.4, which added the device flow and key exchange."""
-    return any(Path(mix_home()).glob("archives/hex-2.[0-3].*"))
-
-
 class Mix:
     """One developer: a home with Hex's configuration, caches and credentials."""
 

@@ -6,7 +6,6 @@ generated HAProxy configuration. A proxy decrypts, records and refuses all outsi
 
 from __future__ import annotations
 
-import html
 import re
 import shutil
 import subprocess
@@ -22,7 +21,6 @@ import pytest
 import yaml
 
 from hexhub.formats.tarball import read_metadata
-from hexhub.sites.web.common.setup_snippets import ORGANIZATION_TAB, old_hex_note
 from tests.deploy.test_gen_config import generated
 from tests.end_to_end import balancers, hex_clients
 from tests.end_to_end.blocking_proxy import blocking_proxy
@@ -34,17 +32,17 @@ from tests.end_to_end.test_mirror import mirroring
 from tests.end_to_end.test_oauth import shown_address
 from tests.end_to_end.test_trusted_publishing import JOB
 from tests.ports import free_port
-from tests.support import members
+from tests.support import members, setup_page
 from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.polling import until
 from tests.support.processes import Started
 
-BY_HAND, WORKLOAD = "mix: Publish", "GitHub: .*workload identity"
-STEP = re.compile(
-    r'<pre [^>]*aria-label="([^"]*)">(.*?)</pre>\s*</div>\s*(?:<p[^>]*>(.*?)</p>)?', re.S
-)
+LAPTOP, BY_HAND = "mix, Laptop: Run once", "mix, Laptop, Publish"
+WORKLOAD = "mix, CI, GitHub.*workload identity"
+TESTED_ELSEWHERE = "mix, Laptop, Undo|One private repository|Transparent mirror|Renovate"
+"""By test_complete_setup.py and test_developer_guide.py, or only for the public repository."""
 
 
 def library(name, **requirements):
@@ -95,8 +93,8 @@ class Lab:
 
     @property
     def repositories(self):
-        """The repositories to set up. Closing the hub does not change the commands for `repo:`."""
-        return ("hexpm",) if self.closed else ("acme", "hexpm")
+        """The repositories to set up. On a closed hub, an organization's setup has every step."""
+        return ("acme",) if self.closed else ("acme", "hexpm")
 
     def start(self):
         stack, folder, port = self.stack, self.folder, free_port()
@@ -149,11 +147,8 @@ class Lab:
         self.browser.sign_in("mara", PASSWORD)
         for repository in ("acme", "hexpm"):
             page = self.browser.get(f"/setup?repository={repository}").body.decode()
-            for label, block, note in STEP.findall(page):
-                text = html.unescape(re.sub("<[^>]+>", "", block))
-                if old_hex_note(self.url) in note and self.client.version < (2, 4):
-                    text = text.replace(" --no-oauth-exchange", "")
-                self.steps[repository, html.unescape(label)] = text
+            for label, text in setup_page.blocks(page).items():
+                self.steps[repository, label] = text
 
     def advance_clock(self, hours):
         """Move the hub's clock, and that of clients with `clock.settings`, past every token's end."""
@@ -182,7 +177,7 @@ class Lab:
 
     def run(self, machine, script, key=None):
         """Run a snippet, without the step that would replace the client under test."""
-        script = re.sub(r"(?m)^(RUN )?mix local\.hex.*\n|^apt-get .*\n", "", script)
+        script = setup_page.without_installation(script)
         return machine.run(re.sub(r"\bKEY\b", key or self.key, script))
 
     def sign_in(self, machine, script):
@@ -249,20 +244,23 @@ def docker_script(lab, machine, text):
     """Translate a Dockerfile, and check that its layer keeps no key or token."""
     secret = lab.folder / f"{machine.home.parent.name}.secret"
     secret.write_text(lab.key)
-    text = re.sub(r"(?m)^ADD (\S+) (\S+)", r"curl -fsSo \2 \1", text.partition("\n")[2])
-    text = re.sub(r"(?m)^RUN (--mount=\S+)?", "", text).replace("/run/secrets/hub_key", str(secret))
-    return f"{text} && ! grep -rE '{lab.key}|access_token' ~"
+    steps = " && ".join(f"({step})" for step in setup_page.docker_steps(text, secret))
+    return f"{steps} && ! grep -rE '{lab.key}|access_token' ~"
+
+
+def job_script(lab, machine, text):
+    machine.environment["HUB_KEY"] = lab.key
+    return text
 
 
 def fetching_setups(lab):
     """Yield a function for each setup, which configures a machine and returns its build."""
 
-    def ci(name, repository, label, dependency, packages, translate=None):
+    def ci(name, repository, label, dependency, packages, translate):
         def configure():
             machine, text = lab.machine(name, dependency), lab.step(repository, label)
-            if translate is None:
-                return Build(machine, text, packages)
-            return Build(machine, translate(lab, machine, text), packages, disposable=True)
+            disposable = translate is not job_script
+            return Build(machine, translate(lab, machine, text), packages, disposable=disposable)
 
         return configure
 
@@ -270,6 +268,8 @@ def fetching_setups(lab):
         def configure():
             machine, text = lab.machine(name, dependency), lab.step(repository, label)
             signs_in = "hex.user auth" in text
+            if signs_in:
+                lab.run(machine, lab.step(repository, LAPTOP))
             (lab.sign_in if signs_in else lab.run)(machine, text)
             return Build(machine, "mix deps.get", packages, uses_key=not signs_in)
 
@@ -284,24 +284,28 @@ def fetching_setups(lab):
     examples = {"acme": ("vault", {"vault"}), "hexpm": ("moss", {"moss", "soil"})}
     for repository in lab.repositories:
         package, packages = examples[repository]
-        project = lab.step(repository, "mix: Add a dep").replace("my_package", package), packages
-        yield developer(f"{repository}-mix", repository, "mix: Add the repository", *project)
-        yield ci(f"{repository}-docker", repository, "Docker:", *project, docker_script)
-        for tab in ("GitHub", "GitLab"):
-            yield ci(f"{repository}-{tab}", repository, f"{tab}: Fetch", *project, workflow_script)
-    tab = re.escape(ORGANIZATION_TAB)
-    dependency = lab.step("acme", f"{tab}: Keep").replace("my_package", "ledger")
-    project = dependency, {"ledger", "vault", "soil"}
-    yield developer("sign-in", "acme", f"{tab}: Developers", *project)
-    yield ci("organization-ci", "acme", f"{tab}: CI", *project)
-    yield ci("organization-docker", "acme", f"{tab}: Docker", *project, docker_script)
+        dependency = lab.step(repository, "mix, Laptop, Add a dep").replace("my_package", package)
+        project = dependency, packages
+        yield developer(f"{repository}-mix", repository, LAPTOP, *project)
+        for each in ("GitHub", "GitLab"):
+            label = f"mix, CI, {each}.*: Run the tests"
+            yield ci(f"{repository}-{each}", repository, label, *project, workflow_script)
+        if repository == "acme":
+            dependency = lab.step("acme", "organization: Keep").replace("my_package", "ledger")
+            project = dependency, {"ledger", "vault", "soil"}
+            yield developer("sign-in", "acme", "organization: Sign in", *project)
+        yield ci(f"{repository}-ci", repository, "mix, CI: Run", *project, job_script)
+        yield ci(f"{repository}-docker", repository, "mix, Docker:", *project, docker_script)
     if not lab.closed:
         yield mirror
 
 
 def publishing_setups(lab):
     """Yield the repository, label and a new version for each displayed way to publish."""
-    labels = [BY_HAND, *(f"{tab}: .*stored secret" for tab in ("GitHub", "GitLab", "Forgejo"))]
+    labels = [
+        BY_HAND,
+        *(f"mix, CI, {each}.*stored secret" for each in ("GitHub", "GitLab", "Forgejo")),
+    ]
     for repository in lab.repositories:
         for number, label in enumerate(labels if lab.closed else [*labels, WORKLOAD], 1):
             lab.step(repository, label)
@@ -343,7 +347,8 @@ def test_every_documented_setup(client, hub, tmp_path):
         in_parallel(lambda build: build.fetch(lab), builds)
         in_parallel(lambda setup: publish(lab, *setup), publishing_setups(lab))
         displayed = {key for key, text in lab.steps.items() if re.search(r"\bmix [hd]", text)}
-        assert {key for key in displayed if key[0] in lab.repositories} <= lab.used
+        unused = {key for key in displayed if key[0] in lab.repositories} - lab.used
+        assert {key for key in unused if not re.match(TESTED_ELSEWHERE, key[1])} == set()
         assert lab.outside.possible_leaks() == []
 
         # Every token has expired, on the clocks of both the hub and the clients.

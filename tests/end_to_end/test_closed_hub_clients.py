@@ -1,17 +1,14 @@
 """With ANONYMOUS_READ=false, later commands on a configured machine send nothing to hex.pm."""
 
-import re
-from dataclasses import replace
-
 import pytest
 
-from hexhub.sites.web.common import setup_snippets
-from hexhub.snippets import Target, ci_workflows, organizations
+from hexhub.snippets import Target, ci_workflows, render
 from tests.end_to_end import hex_clients
 from tests.end_to_end.blocking_proxy import blocking_proxy
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import write_project
 from tests.end_to_end.test_trusted_publishing import JOB
+from tests.support import setup_page
 from tests.support.issuer import issuing_beside
 from tests.support.node import RunningNode
 from tests.support.packages import mix_project, tarball
@@ -50,20 +47,22 @@ def machine(tmp_path):
         assert outside.possible_leaks() == []
 
 
+def shown(name, target):
+    return setup_page.without_installation(render(name, target))
+
+
 def test_a_key_stored_by_an_old_hex_works_after_an_upgrade(target, machine):
     developer = machine("oldest", PUBLIC)
-    step = setup_snippets.tools(replace(target, repository="hexpm"))["mix"][0]
-    (first,) = re.findall(r"first run (.*?), or", step.note)
-    developer.run(f"{first}\n{step.text.replace(' --no-oauth-exchange', '')}")
+    developer.run(shown("mix-laptop", target))
 
     developer.environment |= hex_clients.require("current").environment
     developer.run("mix deps.get")
 
 
-def test_later_docker_steps_request_private_packages_only_from_the_hub(target, machine):
+def test_later_docker_steps_request_private_packages_only_from_the_hub(target, machine, tmp_path):
     image = machine("current", PUBLIC, PRIVATE)
-    text = organizations.dockerfile(target).replace("$(cat /run/secrets/hub_key)", target.read_key)
-    _, _install_hex, *steps = re.split(r"(?m)^RUN (?:--mount=\S+)?", text)
+    (tmp_path / "secret").write_text(target.read_key)
+    steps = setup_page.docker_steps(shown("mix-docker", target), tmp_path / "secret")
     for step in (*steps, f"! grep -rE '{target.read_key}|access_token' ~"):
         image.run(step)
 
@@ -73,10 +72,12 @@ def test_later_docker_steps_request_private_packages_only_from_the_hub(target, m
 
 def test_a_trusted_job_fetches_organization_dependencies_with_its_key(hub, target, machine):
     job = machine("current", PUBLIC, PRIVATE)
-    fetch = organizations.fetch(replace(target, read_key='"$HEX_API_KEY"'))
+    fetch = shown("mix-ci", target)
     with issuing_beside() as issuer:
         hub.command("issuer", "add", "ci", issuer.url, "--kind", "github")
         claim = ("--claim", "repository=acme/core")
         hub.command("publisher", "add", "acme/core", "--issuer", "ci", *claim)
         job.environment["HUB_TOKEN"] = issuer.sign(hub.url, jti="job", **JOB)
-        job.run(f"{ci_workflows.token_exchange(target)}\nexport HEX_API_KEY\n{fetch}")
+        job.run(
+            f"{ci_workflows.token_exchange(target)}\nexport HEX_API_KEY HUB_KEY=$HEX_API_KEY\n{fetch}"
+        )

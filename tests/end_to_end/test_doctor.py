@@ -9,10 +9,12 @@ import shutil
 import stat
 import subprocess
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from hexhub.snippets import Target, render
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import mix_home
 from tests.ports import free_ports
@@ -115,11 +117,8 @@ def test_client_script_accepts_a_configured_machine(node: RunningNode, tmp_path:
 @pytest.mark.parametrize(
     ("repos", "environ", "fix"),
     [
-        (
-            "hexpm https://repo.hex.pm\n",
-            {},
-            "mix hex.repo add ORG {url}/repos/ORG --fetch-public-key",
-        ),
+        ("hexpm https://repo.hex.pm\n", {}, "run the laptop setup at {url}/setup"),
+        ("oban {url}/upstreams/oban SHA256:vendor x\n", {}, "create a key with the permission"),
         ("other {url} x\n", {}, "mix hex.repo remove other; then add it as hub"),
         ("other {url}/repos/acme x\n", {}, "mix hex.repo remove other; then add it as acme"),
         (
@@ -152,18 +151,16 @@ def test_client_script_prints_the_command_that_fixes_a_problem(
 @needs_curl
 @pytest.mark.mix
 def test_client_script_accepts_every_documented_setup(node: RunningNode, tmp_path: Path) -> None:
-    """By the real mix, with the lines of the manual and the README."""
-    pages = ("docs/developers.md", "docs/clients.md", "README.md")
-    lines = "".join((ROOT / page).read_text() for page in pages)
-    shown = re.findall(
-        r"(?m)^(?:curl [^\n`]*\n)?mix hex\.repo (?:add|set)\b[^\n`…]*(?:KEY|pem)\b", lines
-    )
-    assert len(shown) == 3, shown
+    """The partial setups, with real mix. test_complete_setup.py covers the complete one."""
+    target = Target("HUB", "acme")
+    shown = re.findall(r"(?m)^mix hex\.repo add .*", (ROOT / "README.md").read_text())
+    shown += [
+        render("mix-repository", replace(target, repository=each)) for each in ("acme", "hexpm")
+    ]
     node.create_user("nora")
     node.create_organization("acme", "nora")
     key = node.create_key("nora", "repositories")
     words = {"HUB": node.url, "http://localhost:4000": node.url, "$FINGERPRINT": "FINGERPRINT"}
-    words |= {"https://hub.example.com": node.url}
     words |= {"$READ_KEY": "KEY", "FINGERPRINT": node.fingerprint(), "KEY": key}
     every_organization = "mix hex.repo add hub HUB --fetch-public-key FINGERPRINT --auth-key KEY"
     for number, line in enumerate([*shown, every_organization]):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import html
 import os
 import re
 import sys
@@ -20,13 +19,12 @@ from tests.programs import require
 from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD
 from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
+from tests.support.setup_page import block, without_installation
 
 
 def copy(page, label):
     """The text of the one copy block whose label starts with `label`."""
-    pattern = rf'<pre[^>]*aria-label="{re.escape(label)}[^"]*">(.*?)</pre>'
-    (block,) = re.findall(pattern, page.body.decode(), re.DOTALL)
-    return html.unescape(re.sub("<[^>]+>", "", block))
+    return block(page.body.decode(), label)
 
 
 def create_key(person, name):
@@ -39,11 +37,6 @@ def create_key(person, name):
 
 def with_key(command, key):
     return re.sub(r"\bKEY\b", key, command)
-
-
-def without_installation(script):
-    """A CI script without the steps that download tools from the internet."""
-    return re.sub(r"(?m)^(apt-get |mix local\.).*\n", "", script)
 
 
 def write_files(directory, files):
@@ -103,12 +96,12 @@ def test_rebar3_fetches_two_private_libraries_with_no_key_in_the_project(
 ):
     require("rebar3")
     page = admin.submit(admin.get("/setup"), "/setup/key")
-    repository = copy(page, "rebar3: Add the repository")
-    dependency = copy(page, "rebar3: Add a dependency")
-    credentials = copy(page, "rebar3: Store the API key in ~/.config/rebar3/hex.config")
+    setup = copy(page, "rebar3, Laptop: Run once")
+    dependency = copy(page, "rebar3, Laptop, Add a dependency")
+    publishing = copy(page, "rebar3, Laptop, Publish a package: Add").splitlines()[-1]
 
     def sources(name, needs):
-        config = f"{repository}\n{dependency.replace('my_package', needs)}\n"
+        config = f"{publishing}\n{dependency.replace('my_package', needs)}\n"
         files = rebar3_project(name, "1.0.0", [needs], answer=f"{needs}:answer()")
         return files | {"rebar.config": config.encode()}
 
@@ -120,13 +113,13 @@ def test_rebar3_fetches_two_private_libraries_with_no_key_in_the_project(
     plugin.must_publish("outer", outer, "acme")
     project = write_files(tmp_path / "shop", sources("shop", "outer"))
     developer = machine(project)
-    write_files(developer.home, {".config/rebar3/hex.config": credentials.encode()})
+    developer.run(setup)
 
     developer.run("rebar3 compile")
 
     call = "erl -noshell -pa _build/default/lib/*/ebin -eval 'io:write(shop:answer()), halt().'"
     assert developer.run(call) == "private"
-    (key,) = re.findall(rb"[0-9a-f]{32}", credentials.encode())
+    (key,) = re.findall(rb"[0-9a-f]{32}", setup.encode())
     assert [
         file for file in project.rglob("*") if file.is_file() and key in file.read_bytes()
     ] == []
@@ -135,7 +128,7 @@ def test_rebar3_fetches_two_private_libraries_with_no_key_in_the_project(
 @pytest.mark.mix
 def test_the_gitlab_job_publishes(node, admin, machine, private_release, tmp_path):
     require("jq")
-    job = yaml.safe_load(copy(admin.get("/setup"), "GitLab: Publish"))["publish"]
+    job = yaml.safe_load(copy(admin.get("/setup"), "mix, CI, GitLab CI: Publish"))["publish"]
     script = without_installation("\n".join(job["script"]))
     project = write_project(tmp_path, "core", "1.0.0", '[{:ledger, "~> 1.0", repo: "acme"}]')
     with issuing_beside() as issuer:
@@ -186,8 +179,8 @@ def test_gleam_publishes_a_private_package(admin, machine, private_release, tmp_
 
     key = create_key(admin, "gleam")
     publisher = machine(library, PATH=f"{Path(sys.executable).parent}:{os.environ['PATH']}")
-    publisher.run(with_key(copy(page, "Gleam: Publish to acme"), key))
-    (publisher.home / ".netrc").write_text(with_key(copy(page, "Gleam: Store the API key"), key))
+    publisher.run(with_key(copy(page, "Gleam, Laptop, Publish"), key))
+    publisher.run(with_key(copy(page, "Gleam, Laptop: Run once"), key))
 
     assert private_release("my_package")["meta"]["build_tools"] == ["gleam"]
     dependency = copy(admin.get("/packages/acme/my_package"), "gleam.toml")

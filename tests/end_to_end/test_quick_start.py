@@ -18,11 +18,15 @@ import pytest
 
 from tests.end_to_end.clean import Checkout, Machine
 from tests.end_to_end.mix import mix_home, require_mix
+from tests.end_to_end.test_mirror import mirroring
 from tests.support.node import ROOT
 from tests.support.own_network import own_network
+from tests.support.packages import mix_project, tarball
+from tests.support.source_registry import PEM, Registry
 from tests.support.wheel import build_wheel
 
-START, PRIVATE, *_ = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), re.M | re.S)
+README = (ROOT / "README.md").read_text()
+START, MIRROR, PRIVATE, *_ = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
 INSTALL = (ROOT / "docs/operations/install.md").read_text()
 SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done"
 
@@ -51,6 +55,22 @@ def test_from_a_checkout(tmp_path: Path) -> None:
         said = machine.run(PRIVATE + "\nls deps/my_package && cat mix.lock")
         assert "mix.exs" in said
         assert '{:hex, :my_package, "0.1.0"' in said
+    finally:
+        machine.run("./scripts/cluster.sh stop")
+
+
+def test_the_mirror_serves_a_package_after_the_upstream_stops(tmp_path: Path) -> None:
+    machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
+    upstream, key = Registry("hexpm"), tmp_path / "upstream.pem"
+    upstream.add(tarball("jason", "1.0.0", mix_project("jason", "1.0.0")))
+    key.write_bytes(PEM)
+    machine.run(f"mix hex.repo set hexpm --public-key {key}")  # the mock cannot sign as hex.pm
+    try:
+        with upstream.build().serve() as url:
+            machine.environment |= mirroring(url, key)
+            assert "Getting jason" in machine.run(f"{START.splitlines()[0]}\n{MIRROR}")
+        machine.run("rm -r ~/.cache/mix ~/.hex/packages ~/.hex/cache.*")
+        assert "Getting jason" in machine.run(MIRROR)
     finally:
         machine.run("./scripts/cluster.sh stop")
 

@@ -17,10 +17,11 @@ import yaml
 from hexhub.mail import text
 from tests.end_to_end.blocking_proxy import BlockingProxy
 from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import hex_predates_oauth, mix_home, write_project
+from tests.end_to_end.mix import mix_home, write_project
 from tests.end_to_end.person import Person
 from tests.end_to_end.rebar3 import require_rebar3
 from tests.hexhub.domain.trusted_publishing.test_ci_claims import GITHUB
+from tests.support import setup_page
 from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import mix_project, rebar3_project, tarball
@@ -55,6 +56,9 @@ class Reader:
         blocks = re.findall(r"<pre[^>]*>(.*?)</pre>", page.body.decode(), re.DOTALL)
         return [html.unescape(re.sub("<[^>]+>", "", block)) for block in blocks]
 
+    def block(self, path: str, label: str) -> str:
+        return setup_page.block(self.person.get(path).body.decode(), label)
+
     def lines(self, path: str) -> list[str]:
         """The lines for a shell among them that are filled in for this hub."""
         return [
@@ -72,9 +76,7 @@ class Reader:
 
     def paste(self, machine: Machine, *lines: str) -> None:
         """Run lines with the key in place of KEY, one shell for all; nobody else may be asked."""
-        script = re.sub(r"\bKEY\b", self.key, "\n".join(lines))
-        if hex_predates_oauth():
-            script = script.replace(" --no-oauth-exchange", "")  # as the pages instruct
+        script = re.sub(r"\bKEY\b", self.key, setup_page.without_installation("\n".join(lines)))
         self.outside.requests.clear()
         machine.run(script)
         assert self.outside.requests == []
@@ -92,38 +94,44 @@ def reader(
     node.command("org", "member", "add", "acme", "olaf", "--role", "read")
     for name, where in (("my_package", None), ("ledger", "acme")):
         node.must_publish(tarball(name, "1.0.0", mix_project(name, "1.0.0")), mara, where)
-    trunk = tarball("my_trunk", "1.0.0", rebar3_project("my_trunk", "1.0.0"))
-    node.must_publish(trunk, mara)
     key = node.create_key("mara", "api", "repositories", name="laptop")
     person = Person(node)
     person.sign_in("mara", PASSWORD)
     return Reader(node, person, outside, key, tmp_path_factory.mktemp("shown"))
 
 
-@pytest.mark.parametrize("path", ["/help/start", "/help/mirror", "/setup"])
-def test_public_packages_are_fetched(reader: Reader, path: str) -> None:
+@pytest.mark.parametrize(
+    ("path", "label"),
+    [
+        ("/help/start", "Fetch a private"),
+        ("/help/mirror", "Merged repository"),
+        ("/setup", "mix, Laptop: Run once"),
+    ],
+)
+def test_public_packages_are_fetched_and_checked(reader: Reader, path: str, label: str) -> None:
     name = f"public{path.replace('/', '-')}"
     project = reader.project(name, DEPENDENCY)
     machine = reader.machine(name, project, HUB_KEY=reader.key)
-    about_others = ("publish", "hex.retire", "hex.owner", "/repos/", "hexhub mcp")
-    lines = [line for line in reader.lines(path + PUBLIC) if not any(map(line.count, about_others))]
-    checks = [line for line in lines if "@mix.lock" in line]  # of what was fetched
+    check = reader.block("/setup" + PUBLIC, "mix, CI, Vulnerability gate")
 
-    set_up = [line for line in lines if line not in checks]
-    reader.paste(machine, *set_up, "mix deps.get", *checks)
+    reader.paste(machine, reader.block(path + PUBLIC, label), "mix deps.get", check)
 
     assert (project / "deps/my_package/mix.exs").exists()
 
 
-@pytest.mark.parametrize("path", ["/", "/help/start", "/help/private"])
-def test_private_packages_are_fetched(reader: Reader, path: str) -> None:
+@pytest.mark.parametrize(
+    ("path", "label"),
+    [("/setup", "One private"), ("/help/start", "Fetch a private"), ("/help/private", "")],
+)
+def test_private_packages_are_fetched(reader: Reader, path: str, label: str) -> None:
     name = f"private{path.replace('/', '-')}"
     project = reader.project(name, PRIVATE)
-    machine = reader.machine(name, project)
-    (add,) = [line for line in reader.lines(path) if "hex.repo add acme" in line]
+    machine = reader.machine(name, project, HUB_KEY=reader.key)
+    shown = [reader.block(path, label)] if label else reader.shown(path)
+    (setup,) = [each for each in shown if "hex.repo add acme" in each]
 
-    # mix checks `hexpm` for a newer Hex. Hex 2.0 ignores HEX_MIRROR after `hex.repo add`.
-    reader.paste(machine, add, f"mix hex.repo set hexpm --url {reader.node.url}", "mix deps.get")
+    # This hub has no upstream, so mix would check hex.pm for a newer Hex.
+    reader.paste(machine, f"mix hex.repo set hexpm --url {reader.node.url}", setup, "mix deps.get")
 
     assert (project / "deps/ledger/mix.exs").exists()
 
@@ -167,29 +175,6 @@ def test_a_release_is_retired_and_reverted_with_the_commands_in_the_email(reader
     assert gone.status == 404
 
 
-def _steps(reader: Reader, tool: str) -> list[str]:
-    """What the page "Set up" has a build server run, but for the installing of Hex itself."""
-    shown = [each for each in reader.shown("/setup" + PUBLIC) if "hex.publish" not in each]
-    (block,) = [each for each in shown if tool in each]
-    found = yaml.safe_load(block)
-    script = (
-        found["test"]["script"][0] if "test" in found else found["jobs"]["test"]["steps"][-1]["run"]
-    )
-    lines = script.splitlines()
-    return [line for line in lines if not line.startswith("mix local.")]
-
-
-@pytest.mark.parametrize("tool", ["setup-beam", "image: elixir"])
-def test_a_build_server_fetches(reader: Reader, tool: str) -> None:
-    project = reader.project(f"server-{tool[:5]}", DEPENDENCY)
-    machine = reader.machine(f"server-{tool[:5]}", project, HUB_KEY=reader.key)
-    steps = _steps(reader, tool)
-
-    reader.paste(machine, *(step for step in steps if step != "mix test"))
-
-    assert (project / "deps/my_package/mix.exs").exists()
-
-
 def test_the_forgejo_job_publishes_a_public_package(reader: Reader) -> None:
     node = reader.node
     node.must_publish(tarball("core", "0.1.0", mix_project("core", "0.1.0")), reader.key)
@@ -208,52 +193,9 @@ def test_the_forgejo_job_publishes_a_public_package(reader: Reader) -> None:
             ACTIONS_ID_TOKEN_REQUEST_URL=f"{issuer.url}/job-token?v=1",
             ACTIONS_ID_TOKEN_REQUEST_TOKEN="job",
         )
-        reader.paste(machine, *(line for line in script.splitlines() if "mix local." not in line))
+        reader.paste(machine, *script.splitlines())
 
     assert node.request("GET", "/api/packages/core/releases/1.0.0", key=reader.key).status == 200
-
-
-def test_an_image_is_built(reader: Reader) -> None:
-    project = reader.project("image", DEPENDENCY)
-    secret, pem = reader.folder / "hub_key", reader.folder / "image.pem"
-    secret.write_text(reader.key)
-    (block,) = [each for each in reader.shown("/setup" + PUBLIC) if "RUN mix local.hex" in each]
-    _, add, run = block.replace("\\\n", "").replace("hub.pem", str(pem)).splitlines()
-    (address,) = re.findall(r"^ADD (\S+)", add)
-    run = run.removeprefix("RUN ").replace("--mount=type=secret,id=hub_key", "")
-    machine = reader.machine("image", project)
-
-    reader.paste(
-        machine, f"curl -fsSo {pem} {address}", run.replace("/run/secrets/hub_key", str(secret))
-    )
-
-    assert reader.key not in (machine.home / ".hex/hex.config").read_text()
-    assert (project / "deps/my_package/mix.exs").exists()
-
-
-def test_rebar3_fetches(reader: Reader) -> None:
-    require_rebar3()
-    project = reader.folder / "rebar"
-    (project / "src").mkdir(parents=True)
-    (project / "src/consumer.app.src").write_text(
-        '{application,consumer,[{vsn,"0.1.0"},{applications,[kernel,stdlib]}]}.\n'
-    )
-    blocks = reader.shown("/setup" + PUBLIC)
-    (config,) = [each for each in blocks if each.startswith("{hex,")]
-    (export,) = [each for each in blocks if each.startswith("export HEX_CDN=")]
-    (dependency,) = [each for each in blocks if each.startswith("{deps,")]
-    (project / "rebar.config").write_text(
-        f"{config}\n{dependency.replace('my_package', 'my_trunk')}\n"
-    )
-    store_key = [
-        f"mkdir -p ~/.config/rebar3 && echo '{each}' > ~/.config/rebar3/hex.config"
-        for each in blocks
-        if "repo_key" in each
-    ]
-
-    reader.paste(reader.machine("rebar", project), *store_key, export, "rebar3 get-deps")
-
-    assert (project / "_build/default/lib/my_trunk").is_dir()
 
 
 def test_rebar3_does_not_look_up_a_private_name_on_hexpm(reader: Reader) -> None:
@@ -263,9 +205,7 @@ def test_rebar3_does_not_look_up_a_private_name_on_hexpm(reader: Reader) -> None
     for path, content in rebar3_project("consumer", "0.1.0").items():
         (project / path).parent.mkdir(parents=True, exist_ok=True)
         (project / path).write_bytes(content)
-    blocks = reader.shown("/setup?repository=acme")
-    config = "\n".join(each for each in blocks if each.startswith(("{hex,", "{deps,")))
-    (project / "rebar.config").write_text(config.replace("my_package", "ledger") + "\n")
-    (export,) = [each for each in blocks if each.startswith("export HEX_CDN=")]
+    (project / "rebar.config").write_text("{deps, [ledger]}.\n")
+    setup = reader.block("/setup", "rebar3, Laptop: Run once").replace('"KEY"', '"rejected"')
 
-    reader.paste(reader.machine("rebar-private", project), export, "! rebar3 get-deps")
+    reader.paste(reader.machine("rebar-private", project), setup, "! rebar3 get-deps")

@@ -13,19 +13,24 @@ from tests.end_to_end.mix import Mix, mix_home
 from tests.end_to_end.rebar3 import require_rebar3
 from tests.support.node import run
 from tests.support.packages import mix_project, rebar3_project, tarball
+from tests.support.setup_page import without_installation
 
 
 def _lines(page: Page, tool: str) -> dict[str, str]:
-    """The texts of a tab by their titles, as the copy buttons give them."""
-    page.click(f".pick.wide label:text-is('{tool}')")
-    panel = page.locator(".pick.wide > div:visible")
-    titles = panel.locator("h2").all_inner_texts()
+    """The snippets of a tool's laptop panel by their titles, as the copy buttons give them."""
+    page.get_by_role("radio", name=tool).check()
+    panel = page.locator(".setup > [data-tool]:visible")
+    titles = panel.locator("h2, h3").all_text_contents()
     return dict(zip(titles, panel.locator(".copy pre").all_text_contents(), strict=True))
 
 
-def _rebar_config(lines: dict[str, str]) -> str:
-    steps = ("Add the repository", "Add a dependency")
-    return "".join(lines[f"{step} in rebar.config"] + "\n" for step in steps)
+def test_each_choice_shows_one_block(page: Page, hub: Filled) -> None:
+    page.goto("/setup")
+    for tool, place in (("mix", "Laptop"), ("rebar3", "Docker"), ("Gleam", "CI")):
+        for name in (tool, place):
+            page.get_by_role("radio", name=name, exact=True).check()
+        (shown,) = page.locator(".setup pre:visible").all()
+        assert shown.get_attribute("aria-label").startswith(f"{tool}, {place}: ")
 
 
 def _run(script: str, folder: Path, **variables: str) -> None:
@@ -43,22 +48,6 @@ def _run(script: str, folder: Path, **variables: str) -> None:
     assert done.code == 0, done.text
 
 
-def test_rebar3_fetches_with_its_setup_snippet(page: Page, hub: Filled, tmp_path: Path) -> None:
-    require_rebar3()
-    hub.node.must_publish(tarball("kiln", "1.0.0", rebar3_project("kiln", "1.0.0")), hub.mara)
-    page.goto("/setup")
-    lines = _lines(page, "rebar3")
-    project = tmp_path / "project"
-    (project / "src").mkdir(parents=True)
-    (project / "src" / "consumer.app.src").write_text(
-        '{application,consumer,[{vsn,"0.1.0"},{applications,[kernel,stdlib]}]}.\n'
-    )
-    config = _rebar_config(lines).replace("my_package", "kiln")
-    (project / "rebar.config").write_text(config)
-    _run(f"{lines['Set the repository URL']}\nrebar3 compile", project)
-    assert (project / "_build/default/lib/kiln/ebin/kiln.beam").exists()
-
-
 def test_rebar3_fetches_private_packages_with_a_key_generated_on_the_page(
     mara_page: Page, hub: Filled, tmp_path: Path
 ) -> None:
@@ -67,20 +56,19 @@ def test_rebar3_fetches_private_packages_with_a_key_generated_on_the_page(
     hub.node.create_organization("forge", "mara")  # releases of acme wait for approval
     hub.node.must_publish(kiln, hub.mara, "forge")
     mara_page.goto("/setup?repository=forge")
+    mara_page.get_by_role("radio", name="rebar3").check()
     with mara_page.expect_navigation():
         mara_page.click("text=Generate API key")
+    assert mara_page.get_by_role("radio", name="rebar3").is_checked()
     lines = _lines(mara_page, "rebar3")
-    config = _rebar_config(lines)
-    credentials = tmp_path / "home/.config/rebar3/hex.config"
-    credentials.parent.mkdir(parents=True)
-    credentials.write_text(lines["Store the API key in ~/.config/rebar3/hex.config"])
+    config = lines["Add a dependency in rebar.config"]
     project = tmp_path / "project"
     (project / "src").mkdir(parents=True)
     (project / "src" / "consumer.app.src").write_text(
         '{application,consumer,[{vsn,"0.1.0"},{applications,[kernel,stdlib]}]}.\n'
     )
     (project / "rebar.config").write_text(config.replace("my_package", "anvil"))
-    _run(f"{lines['Set the repository URL']}\nrebar3 compile", project)
+    _run(f"{lines['Run once on each machine']}\nrebar3 compile", project)
     assert (project / "_build/default/lib/anvil/ebin/anvil.beam").exists()
 
 
@@ -112,5 +100,6 @@ def test_mix_publishes_and_fetches_with_its_setup_snippet(
     for path, text in mix_project("consumer", "0.1.0", deps).items():
         (consumer / path).parent.mkdir(parents=True, exist_ok=True)
         (consumer / path).write_bytes(text)
-    _run(f"{lines['Add the repository']}\nmix deps.get", consumer, **variables)
+    setup = without_installation(lines["Run once on each machine"])
+    _run(f"{setup}\nmix deps.get", consumer, **variables)
     assert (consumer / "deps/hearth/mix.exs").exists()

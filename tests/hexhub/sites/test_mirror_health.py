@@ -46,11 +46,11 @@ async def test_the_set_up_page_has_the_lines_of_both_faces(pair: Pair) -> None:
     page = (await pair.get("/setup", accept="text/html")).body.decode()
     page = re.sub("<[^>]+>", "", page)
     assert f"export HEX_CDN={url} HEX_BUILDS_URL={url}\nmix hex.config mirror_url {url}" in page
-    assert f"mix hex.repo set hexpm --url {url}/repo --public-key hub.pem" in page
+    assert f"mix hex.repo add hexpm {url}/repo --fetch-public-key" in page
 
 
 async def test_a_hub_without_an_upstream_does_not_speak_of_one(hub: TestHub) -> None:
     health = await hub.nobody.get("/health")
     assert "upstream" not in health.value["parts"]
-    assert b"mirror_url" not in (await hub.nobody.get("/setup", accept="text/html")).body
+    assert b"mirror_url http" not in (await hub.nobody.get("/setup", accept="text/html")).body
     assert "hexhub_mirror" not in (await hub.nobody.get("/metrics")).body.decode()

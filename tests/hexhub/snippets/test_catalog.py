@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import netrc
 import re
 import subprocess
 import sys
@@ -15,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hexhub.snippets import CATALOG, Target, render
+from hexhub.snippets import CATALOG, Target, Vendor, render
 from tests.hexhub import hubs
 from tests.programs import require
 
@@ -24,7 +23,16 @@ SECRET = "0123456789abcdef0123456789abcdef"
 PRIVATE = Target("https://hub.example.com", "acme", "SHA256:a+b/c", "A\nB\n", read_key=SECRET)
 PUBLIC = replace(PRIVATE, repository="hexpm")
 CLOSED = replace(PUBLIC, anonymous_read=False)
-TARGETS = (PRIVATE, PUBLIC, CLOSED)
+NO_UPSTREAM = replace(PRIVATE, has_upstream=False)
+EVERYTHING = replace(
+    PRIVATE,
+    anonymous_read=False,
+    anonymous_mirror=False,
+    has_sources=True,
+    other_organizations=("zeta",),
+    vendors=(Vendor("oban", "acme"), Vendor("globex", "zeta", is_organization=True)),
+)
+TARGETS = (PRIVATE, PUBLIC, CLOSED, NO_UPSTREAM, EVERYTHING)
 
 
 def check(program, *arguments):
@@ -47,7 +55,7 @@ def dockerfile(files):
 
 
 def erlang(files):
-    code = "[{ok, [_]} = file:consult(F) || F <- init:get_plain_arguments()], halt()."
+    code = "[{ok, [_ | _]} = file:consult(F) || F <- init:get_plain_arguments()], halt()."
     check("erl", "-noshell", "-env", "ERL_CRASH_DUMP_SECONDS", "0", "-eval", code, "-extra", *files)
 
 
@@ -71,7 +79,6 @@ VALIDATORS = {
     r"\.config$": erlang,
     r"mix\.exs": elixir,
     r"gleam\.toml": lambda files: [tomllib.loads(file.read_text()) for file in files],
-    r"\.netrc": lambda files: [netrc.netrc(file) for file in files],
     r"mcp\.json": lambda files: [json.loads(file.read_text()) for file in files],
     r"github/workflows": lambda files: check("actionlint", *files),
     r"forgejo/workflows": forgejo,
@@ -103,7 +110,7 @@ def test_snippets_are_valid(pattern, tmp_path):
 def test_no_project_file_contains_a_key_or_its_placeholder(target):
     for name, snippet in CATALOG.items():
         if snippet.in_project:
-            assert not re.search(rf"{SECRET}|\bKEY\b|repo_key", render(name, target)), name
+            assert not re.search(rf"{SECRET}|\bKEY\b|repo_key => <<", render(name, target)), name
 
 
 @pytest.mark.parametrize("target", TARGETS)
@@ -117,9 +124,25 @@ def test_a_snippet_changes_one_release_in_the_selected_repository(target):
             assert f"{target.url}/api" in text, name
 
 
-@pytest.mark.parametrize("target", [PRIVATE, CLOSED])
-def test_docker_removes_the_key_in_the_same_layer(target):
-    assert render("docker", target).endswith(f"&& mix hex.repo remove {target.repository}")
+@pytest.mark.parametrize("target", TARGETS)
+def test_hex_receives_a_credential_only_after_both_of_its_urls_name_the_hub(target):
+    """Otherwise, it would exchange the key of `hexpm` or of `hexpm:ORG` at hex.pm."""
+    for name in CATALOG:
+        text = render(name, target)
+        if credential := re.search(r"set hexpm --auth-key|hex\.(organization|user) auth", text):
+            before = text[: credential.start()]
+            assert f"api_url {target.url}/api" in before, name
+            assert f"add hexpm {target.url}/repo " in before, name
+
+
+def test_mix_keeps_hexpm_if_the_hub_has_only_private_packages_to_offer():
+    for place in ("laptop", "docker", "ci", "undo"):
+        assert not re.search("hexpm|api_url|deauth|MIRROR", render(f"mix-{place}", NO_UPSTREAM))
+
+
+def test_a_publishing_job_adds_only_the_repositories_that_its_key_reads():
+    for name in ("github-publish", "github-trusted", "gitlab-trusted", "forgejo-trusted"):
+        assert re.findall(r"repo add (\w+)", render(name, EVERYTHING)) == ["hexpm", "acme", "oban"]
 
 
 def test_hex_mirror_is_set_only_for_installing_builds():
@@ -139,12 +162,6 @@ def test_dependabot_may_evaluate_mix_files():
 def test_forgejo_installs_node_before_the_first_action():
     workflow = render("forgejo-trusted", PRIVATE)
     assert workflow.index("nodejs") < workflow.index("uses:")
-
-
-def test_rebar3_options_share_one_hex_term():
-    texts = [render(name, PRIVATE) for name in CATALOG]
-    (term,) = [text for text in texts if "{hex," in text]
-    assert "{doc, edoc}" in term
 
 
 def test_renovate_matches_both_forms_of_private_dependency():

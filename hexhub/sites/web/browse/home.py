@@ -54,7 +54,6 @@ async def show(call: Call) -> StreamResponse:
         mark=_mark(recent),
         url=hub.url,
         fingerprint=hub.keys.fingerprint,
-        use_repository=organization or PUBLIC,
         publish_repository=organization or setup.ORGANIZATION_PLACEHOLDER,
         recent=[
             (first, others, hub.search.packages.get(first.repository, first.package))

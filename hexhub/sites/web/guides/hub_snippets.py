@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from markupsafe import Markup
 
+from hexhub import snippets
 from hexhub.http.call import Call
-from hexhub.hub import Hub
 from hexhub.schema import PUBLIC
 from hexhub.sites.web.common import setup_snippets
 from hexhub.sites.web.common.setup_snippets import Step
@@ -18,9 +18,10 @@ TRANSPARENT_MIRROR = frozenset({"mirror", "mirror-rebar3", "mirror-docker"})
 """Snippets that fetch from the root URL, to which clients send no key."""
 MIRROR = TRANSPARENT_MIRROR | {"mirror-builds"}
 NO_UPSTREAM = "This hub has no upstream, so it serves only the packages that were published here."
+NOT_NEEDED = "Public packages on this hub need no API key, so you can skip this step."
 KEY_REQUIRED = (
     "This hub requires an API key, and clients send none to a mirror. "
-    "Use the merged repository instead."
+    "Use the commands on the setup page instead."
 )
 
 
@@ -55,17 +56,18 @@ def fill(call: Call, page: Page, *, allow_public: bool) -> FilledPage:
         return organization if block.name.startswith("organization-") else selected
 
     parts = [
-        _step(call.hub, part, repository(part)) if isinstance(part, SnippetBlock) else part
+        _step(call, part, repository(part)) if isinstance(part, SnippetBlock) else part
         for part in page.parts
     ]
     return FilledPage(parts, selected)
 
 
-def _step(hub: Hub, block: SnippetBlock, repository: str) -> Step:
-    if block.name in MIRROR and hub.mirror is None:
+def _step(call: Call, block: SnippetBlock, repository: str) -> Step:
+    others = setup.other_organizations(call, repository) if repository != PUBLIC else []
+    target = setup_snippets.target_of(call.hub, repository, others)
+    if block.name in MIRROR and not target.has_upstream:
         return Step(block.heading, "", NO_UPSTREAM)
-    if block.name in TRANSPARENT_MIRROR and not setup.is_mirror_open(hub):
+    if block.name in TRANSPARENT_MIRROR and not target.anonymous_mirror:
         return Step(block.heading, "", KEY_REQUIRED)
-    text = setup_snippets.snippet(block.name, hub, repository)
-    note = setup_snippets.old_hex_note(hub.url) if "--no-oauth-exchange" in text else ""
-    return Step(block.heading, text, note)
+    text = snippets.render(block.name, target)
+    return Step(block.heading, text, "" if text else NOT_NEEDED)

@@ -1,4 +1,4 @@
-"""The setup page: snippets for each tool, optionally with a newly generated API key."""
+"""The setup page: a complete setup for each tool and place, optionally with a new API key."""
 
 from __future__ import annotations
 
@@ -11,13 +11,12 @@ from urllib.parse import urlencode
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.auth import keys
-from hexhub.domain.operations import upstreams
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, AllowedSource, Membership, Release
+from hexhub.schema import PUBLIC, Membership, Release
 from hexhub.sites.shared import git_releases, visibility
 from hexhub.sites.web.common import api_key_forms, form_errors, form_state, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
@@ -26,6 +25,7 @@ from hexhub.sites.web.common.form_pipelines import (
     form_text,
     require_session,
 )
+from hexhub.sites.web.guides import setup_panels
 from hexhub.snippets import Target
 
 routes = Routes(form_pipeline)
@@ -35,7 +35,7 @@ PUBLISH_KEY_LIFETIME = timedelta(days=30)
 ORGANIZATION_PLACEHOLDER = "ORGANIZATION"
 """Shown to users without an organization, so that a pasted command never publishes publicly."""
 CHOICES_MAX = 30
-"""The number of organizations in the selector. The organization list links to the rest."""
+"""The number of organizations in a setup and its selector. The organization list has the rest."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,9 +58,11 @@ async def show(call: Call) -> StreamResponse:
 @routes.get("/setup/key", allow=RECENTLY_AUTHENTICATED)
 async def return_to_setup(call: Call) -> StreamResponse:
     """Redirect to the setup page after reauthentication. The user must resubmit the form."""
-    repository = form_state.values_for(call, "/setup/key")["repository"]
-    query = f"?{urlencode({'repository': repository})}" if repository else ""
-    return pages.redirect(f"/setup{query}")
+    typed = form_state.values_for(call, "/setup/key")
+    query = urlencode(
+        {name: typed[name] for name in ("repository", "tool", "place") if typed[name]}
+    )
+    return pages.redirect(f"/setup?{query}" if query else "/setup")
 
 
 @routes.post("/setup/key", allow=RECENTLY_AUTHENTICATED)
@@ -80,7 +82,8 @@ async def _create_key(call: Call, repository: str) -> GeneratedKey:
     hub, preset = call.hub, form_text(call, "preset") or key_presets.FETCH
     secret, key = api_key_forms.idempotent_secret(call)
     if key is None:
-        organization = None if repository == PUBLIC else repository
+        covers_all = preset != key_presets.PROJECT and other_organizations(call, repository)
+        organization = None if repository == PUBLIC or covers_all else repository
         key = await hub.store.transact(
             keys.create,
             call.origin,
@@ -98,14 +101,16 @@ def _presets(hub: Hub, repository: str) -> tuple[str, ...]:
     """Return the presets that have a use in the repository's snippets."""
     if repository != PUBLIC:
         return key_presets.PERSONAL
-    return (key_presets.FETCH, key_presets.PUBLISH) if is_closed(hub) else (key_presets.PUBLISH,)
+    if hub.anonymous.reads_hosted:
+        return (key_presets.PUBLISH,)
+    return (key_presets.FETCH, key_presets.PUBLISH)
 
 
-def _target(hub: Hub, repository: str, key: GeneratedKey | None) -> Target:
-    """Return the snippets' values, with the key wherever its permissions are sufficient."""
+def _with_key(target: Target, key: GeneratedKey | None) -> Target:
+    """Put the key wherever its permissions are sufficient."""
     if key is None or key.preset == key_presets.PROJECT:
-        return setup_snippets.target_of(hub, repository)
-    target = setup_snippets.target_of(hub, repository, key.secret)
+        return target
+    target = replace(target, read_key=key.secret)
     return replace(target, publish_key=key.secret) if key.preset == key_presets.PUBLISH else target
 
 
@@ -129,6 +134,21 @@ def selected_repository(call: Call) -> str | None:
     return wanted
 
 
+def other_organizations(call: Call, repository: str) -> list[str]:
+    """The organizations that a setup covers besides `repository`: none if the request names one."""
+    if call.parameter("repository"):
+        return []
+    return [name for name in _organizations(call)[:CHOICES_MAX] if name != repository]
+
+
+def _organizations(call: Call) -> list[str]:
+    if call.actor.user is None:
+        return []
+    with call.hub.store.view() as view:
+        members = view.find(Membership, "user", call.actor.user.username)
+        return [member.organization for member in islice(members, CHOICES_MAX + 1)]
+
+
 def _repository(call: Call) -> str:
     return selected_repository(call) or PUBLIC
 
@@ -149,48 +169,35 @@ async def _page(
     made: GeneratedKey | None = None,
     errors: Mapping[str, str] = form_errors.NONE,
 ) -> StreamResponse:
-    hub = call.hub
-    with hub.store.view() as view:
-        members = view.find(Membership, "user", call.actor.name) if call.actor.name else ()
-        found = [member.organization for member in islice(members, CHOICES_MAX + 1)]
-        mirrored = upstreams.of_organization(view, repository)
-        has_sources = any(view.scan(AllowedSource))
+    hub, found = call.hub, _organizations(call)
     choices = found[:CHOICES_MAX]
     if repository not in (PUBLIC, *choices):
         choices.append(repository)
     entries = await git_releases.gleam_dependencies(call, release) if release else None
-    target = _target(hub, repository, made)
-    tools = setup_snippets.tools(target, entries)
-    if mirrored:
-        tools["Vendor repositories"] = setup_snippets.upstream_steps(target, mirrored)
-    if has_sources:
-        needs_key = not hub.anonymous.reads_mirror
-        tools["Git, NIFs and tools"] = setup_snippets.source_steps(target, needs_key=needs_key)
+    others = other_organizations(call, repository)
+    target = _with_key(setup_snippets.target_of(hub, repository, others), made)
     return pages.page(
         "guides/setup.html",
         status=422 if errors else 200,
-        repository=repository,
+        target=target,
         repositories=choices,
         more=len(found) > CHOICES_MAX,
-        tools=tools.items(),
+        tools=setup_panels.TOOLS,
+        places=setup_panels.PLACES,
+        tool=_choice(call, "tool", setup_panels.TOOLS, "gleam" if release else "mix"),
+        place=_choice(call, "place", setup_panels.PLACES, "laptop"),
+        panels=setup_panels.panels(target, entries),
+        organization_style=setup_panels.organization_style(target) if target.private else [],
+        sections=setup_panels.sections(target),
         release=release,
         presets=api_key_forms.preset_options(_presets(hub, repository)),
         errors=errors,
-        upstream=hub.mirror is not None,
-        transparent=setup_snippets.snippet("mirror", hub) if is_mirror_open(hub) else "",
         made=made,
         once=hub.new_token(),
-        url=hub.url,
-        fingerprint=hub.keys.fingerprint,
         public=PUBLIC,
     )
 
 
-def is_closed(hub: Hub) -> bool:
-    """Whether even the public packages of this hub need a key."""
-    return not hub.anonymous.reads_hosted
-
-
-def is_mirror_open(hub: Hub) -> bool:
-    """Whether the upstream's packages can be fetched without a key: mix sends none to a mirror."""
-    return hub.mirror is not None and hub.anonymous.reads_mirror
+def _choice(call: Call, name: str, choices: Mapping[str, str], default: str) -> str:
+    value = str(call.parameter(name) or "")
+    return value if value in choices else default

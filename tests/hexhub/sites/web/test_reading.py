@@ -217,7 +217,7 @@ async def test_a_page_of_a_person_lists_what_they_own(ecto: Person) -> None:
 async def test_set_up_and_guides_carry_this_hub_s_facts(hub: TestHub) -> None:
     body = (await page(hub.nobody, "/setup")).body.decode()
     assert hub.hub.keys.fingerprint in body
-    assert "HEX_CDN=" in body
+    assert "HEX_CDN" in body
     index = (await page(hub.nobody, "/help")).body.decode()
     for guide in set(re.findall(r'href="(/help/[a-z]+)"', index)):
         assert (await page(hub.nobody, guide)).status == 200
@@ -231,7 +231,7 @@ async def test_a_key_is_put_into_the_lines_for_who_is_signed_in(hub: TestHub) ->
     await browser.sign_in("mara", PASSWORD)
     made = await browser.submit(await browser.get("/setup?repository=acme"), "/setup/key")
     assert made.status == 200
-    (secret,) = set(re.findall(r"--auth-key ([0-9a-f]{32})\b", re.sub("<[^>]*>", "", made.text)))
+    (secret,) = set(re.findall(r"HUB_KEY=([0-9a-f]{32})\b", re.sub("<[^>]*>", "", made.text)))
     assert (await hub.key("mara", "api")).authorization != secret
     with_key = Person(hub, "mara", secret)
     assert (await with_key.get("/repos/acme/names")).status == 200
@@ -246,19 +246,17 @@ async def test_a_closed_hub_puts_the_key_into_the_public_lines_too(tmp_path: Pat
         await browser.sign_in("mara", PASSWORD)
         shown = re.sub("<[^>]*>", "", (await browser.get("/setup")).text)
         for line in (
-            "--auth-key KEY",
-            "repo_key =&gt; &lt;&lt;&#34;KEY",
+            "HUB_KEY=KEY",
+            "Key = &lt;&lt;&#34;KEY",
             "secrets.HUB_KEY",
             "hostRules",
         ):
             assert line in shown
         made = await browser.submit(await browser.get("/setup"), "/setup/key")
         text = re.sub("<[^>]*>", "", made.text)
-        (secret,) = set(re.findall(r"--auth-key ([0-9a-f]{32})\b", text))
+        (secret,) = set(re.findall(r"HUB_KEY=([0-9a-f]{32})\b", text))
         assert (await Person(hub, "mara", secret).get("/repo/packages/ecto")).status == 200
         assert (await hub.nobody.get("/repo/packages/ecto")).status == 404
-        home = re.sub("<[^>]*>", "", (await browser.get("/")).text)
-        assert "--public-key hub.pem --auth-key KEY" in home
 
 
 @pytest.fixture

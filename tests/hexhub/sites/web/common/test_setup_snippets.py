@@ -10,20 +10,19 @@ import pytest
 
 from hexhub.mail import text
 from hexhub.sites.web.common import setup_snippets
-from hexhub.snippets import Target
+from hexhub.snippets import Target, render
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.mail.test_text import VALUES
+from tests.support import setup_page
 
 URL = "https://hub.example"
 
 
 def renovate(repository: str, *, closed: bool = False) -> dict[str, object]:
     """The configuration on the page "Set up"."""
-    tools = setup_snippets.tools(Target(URL, repository, anonymous_read=not closed))
-    (step,) = tools["Renovate"]
-    found = json.loads(step.text)
+    found = json.loads(render("renovate", Target(URL, repository, anonymous_read=not closed)))
     assert isinstance(found, dict)
     return found
 
@@ -55,25 +54,12 @@ async def test_a_closed_hub_does_not_offer_a_mirror_that_finds_nothing(tmp_path:
             shown = await page(hub, path)
             for name in ("mirror", "mirror-rebar3", "mirror-docker"):
                 assert setup_snippets.snippet(name, hub.hub).splitlines()[0] not in shown
-            assert "--auth-key KEY --no-oauth-exchange" in shown
-
-
-def test_fetching_steps_that_do_not_replace_hexpm_warn_about_organization_dependencies():
-    tools = setup_snippets.tools(Target(URL, "acme"))
-    warned = {
-        tab: [setup_snippets.REPO_ONLY_NOTE in step.note for step in tools[tab]]
-        for tab in ("Docker", "GitHub", "GitLab", "Forgejo")
-    }
-    assert warned == {
-        "Docker": [True],
-        "GitHub": [True, True, False],
-        "GitLab": [True, True],
-        "Forgejo": [True],
-    }
+            assert "HUB_KEY=KEY" in shown
+            assert "set hexpm --auth-key" in shown
 
 
 async def test_an_open_hub_needs_no_key(hub: TestHub) -> None:
-    assert "--no-oauth-exchange" not in await page(hub, "/help/start?repository=hexpm")
+    assert "--auth-key" not in await page(hub, "/help/start?repository=hexpm")
 
 
 @pytest.mark.parametrize("template", text.template_names())
@@ -106,15 +92,28 @@ async def test_publish_commands_default_to_a_private_repository(hub):
     assert (await Browser(hub).get("/help/publishing?repository=zeta")).status == 404
 
 
-async def test_the_generated_key_reads_only_the_selected_organization(hub):
-    shown = await (await signed_in(hub)).send("/setup", "/setup/key")
-    (key,) = re.findall(r"--auth-key ([0-9a-f]{32})", re.sub("<[^>]+>", "", shown.text))
-    reader = Person(hub, "mara", key)
-    assert (await reader.get("/repos/zeta/names")).status == 200
-    assert (await reader.get("/repos/able/names")).status in (403, 404)
+@pytest.mark.parametrize(
+    ("path", "covered"), [("/setup", {"able", "zeta"}), ("/setup?repository=zeta", {"zeta"})]
+)
+async def test_the_generated_key_reads_exactly_the_organizations_in_the_setup(hub, path, covered):
+    shown = await (await signed_in(hub)).send(path, "/setup/key")
+    setup = setup_page.block(shown.text, "mix, Laptop: Run once")
+    assert set(re.findall(r"/repos/(\w+)", setup)) == covered
+    reader = Person(hub, "mara", re.search(r"HUB_KEY=(\w+)", setup)[1])
+    for name in ("able", "zeta"):
+        assert ((await reader.get(f"/repos/{name}/names")).status == 200) is (name in covered)
 
 
-def test_the_style_sheet_can_show_every_tab():
-    styles = (Path(setup_snippets.__file__).parents[1] / "static/hub.css").read_text()
-    for number, _ in enumerate(setup_snippets.tools(Target(URL, "acme")), 1):
-        assert f"input:nth-of-type({number}):checked ~ div:nth-of-type({number})" in styles
+async def test_the_manual_has_the_same_setup_as_the_page(hub):
+    browser = await signed_in(hub)
+    setup = setup_page.block((await browser.get("/setup")).text, "mix, Laptop: Run once")
+    assert setup_page.block((await browser.get("/help/start")).text, "Fetch a private") == setup
+
+
+@pytest.mark.parametrize(
+    ("query", "selected"),
+    [("tool=rebar3&place=ci", ["rebar3", "ci"]), ("tool=make&place=", ["mix", "laptop"])],
+)
+async def test_the_url_selects_the_tool_and_the_place(hub, query, selected):
+    text = (await Browser(hub).get(f"/setup?{query}")).text
+    assert re.findall(r'value="(\w+)"\s+checked', text) == selected

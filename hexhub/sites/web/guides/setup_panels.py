@@ -1,0 +1,241 @@
+"""The content of the setup page: one panel for each tool and place, and the sections below them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from hexhub import snippets
+from hexhub.sites.web.common.setup_snippets import Step, gate
+from hexhub.snippets import Target, recipes
+
+TOOLS = {"mix": "mix", "rebar3": "rebar3", "gleam": "Gleam"}
+PLACES = {"laptop": "Laptop", "docker": "Docker", "ci": "CI"}
+
+GLEAM_NOTE = "This covers only Git dependencies. Gleam always fetches Hex packages from hex.pm."
+SIGN_OUT_NOTE = (
+    "The hub replaces hex.pm for mix on this machine, also for publishing, and mix is signed out."
+)
+TRUSTED_NOTE = (
+    "First add the source repository as a trusted publisher of the package or organization."
+)
+MCP_NOTE = "Use an API key with the mcp permission, which can only read packages and documentation."
+
+
+@dataclass(frozen=True, slots=True)
+class Panel:
+    """The steps for a tool in a place. `folded` has the optional ones, by heading."""
+
+    tool: str
+    place: str
+    steps: list[Step]
+    folded: dict[str, list[Step]]
+
+    @property
+    def label(self) -> str:
+        """The prefix that makes the accessible names of its snippets unique."""
+        return f"{TOOLS[self.tool]}, {PLACES[self.place]}"
+
+
+def panels(target: Target, gleam_entries: str | None = None) -> list[Panel]:
+    """Return every panel. `gleam_entries` replaces the example dependency."""
+    found = []
+    for tool in TOOLS:
+        dependency = _dependency(target, tool, gleam_entries)
+        laptop = {"Publish a package": _publish(target, tool)}
+        if (undo := _step(target, f"{tool}-undo", "Remove the configuration")).text:
+            laptop["Undo the setup"] = [undo]
+        if tool == "gleam" and gleam_entries:
+            steps = [*_laptop(target, tool), dependency]
+        else:
+            steps, laptop = _laptop(target, tool), {"Add a dependency": [dependency], **laptop}
+        found += [
+            Panel(tool, "laptop", steps, laptop),
+            Panel(tool, "docker", [_docker(target, tool)], {}),
+            Panel(tool, "ci", [_ci(target, tool)], _workflows(target, tool)),
+        ]
+    return found
+
+
+def organization_style(target: Target) -> list[Step]:
+    """Return the steps for dependencies with `organization:`."""
+    if recipes.replaces_hexpm(target):
+        note = "Run this after the laptop setup. The Docker and CI setups need no addition."
+        in_ci = []
+    else:
+        note = (
+            "This hub has no upstream, so packages that are only on hex.pm become unavailable. "
+            f"If you are signed in to hex.pm, first run {recipes.SIGN_OUT}."
+        )
+        in_ci = [_step(target, "organization-fetch", "Fetch with an API key in CI")]
+    return [
+        _step(
+            target, "organization-dependency", "Keep each dependency", "mix.lock stays the same."
+        ),
+        _step(target, "mix-sign-in", "Sign in on a laptop", note),
+        *in_ci,
+    ]
+
+
+def sections(target: Target) -> dict[str, dict[str, list[Step]]]:
+    """Return the folded steps of each section after the panels, by heading."""
+    partial = {}
+    if target.private:
+        note = "mix then fetches public packages from hex.pm, without the hub's cache and rules."
+        step = _step(target, "mix-repository", f"Add {target.repository} to mix", note)
+        partial["One private repository only"] = [step]
+    if target.has_upstream and target.anonymous_mirror:
+        note = (
+            "Serves only hex.pm packages, with their original signatures and without an API key. "
+            "Use it instead of the setup above, not in addition."
+        )
+        partial["Transparent mirror only"] = [_step(target, "mirror", "Use the mirror", note)]
+    return {
+        "Alternatives": partial,
+        "Dependency bots": {
+            "Renovate": [_step(target, "renovate", "Add the registry")],
+            "Dependabot": [_step(target, "dependabot", "Add the registry")],
+        },
+        "Assistants": {
+            "MCP server": [
+                _step(target, "mcp", "Add the server", f"Set HUB_KEY in your shell. {MCP_NOTE}"),
+                _step(target, "mcp-cursor", "Add the server"),
+                _step(target, "mcp-vscode", "Add the server"),
+                _step(target, "mcp-stdio", "Connect over standard input and output"),
+            ]
+        },
+    }
+
+
+def _step(target: Target, name: str, action: str, *notes: str) -> Step:
+    file = snippets.CATALOG[name].file
+    title = f"{action} in {file}" if file else action
+    return Step(title, snippets.render(name, target), " ".join(filter(None, notes)))
+
+
+def _coverage_note(target: Target, tool: str) -> str:
+    if tool == "gleam":
+        return GLEAM_NOTE
+    if target.has_upstream:
+        return ""
+    if tool == "mix" and not recipes.replaces_hexpm(target):
+        return "This hub has no upstream, so public packages still come from hex.pm."
+    return "This hub has no upstream, so packages that are only on hex.pm become unavailable."
+
+
+def _key_note(target: Target, note: str) -> str:
+    if not target.needs_key:
+        return ""
+    if target.other_organizations:
+        return f"{note} The key must read all these organizations. For an organization key, select that organization under Repositories."
+    return note
+
+
+def _laptop(target: Target, tool: str) -> list[Step]:
+    has_key = target.read_key != snippets.KEY_PLACEHOLDER
+    setup = _step(
+        target,
+        f"{tool}-laptop",
+        "Run once on each machine",
+        "" if has_key or not target.needs_key else "Replace KEY with an API key that can fetch.",
+        SIGN_OUT_NOTE if tool == "mix" and recipes.replaces_hexpm(target) else "",
+        _coverage_note(target, tool),
+    )
+    if not setup.text:
+        setup = replace(setup, title="No configuration is needed")
+    if not target.has_sources:
+        return [setup]
+    title = "Fetch in a project that has Git dependencies or other downloads"
+    note = "Git uses the hub only for this command, so your own clones are not affected."
+    return [setup, _step(target, f"{tool}-project", title, note)]
+
+
+def _docker(target: Target, tool: str) -> Step:
+    return _step(
+        target,
+        f"{tool}-docker",
+        "Fetch dependencies",
+        "Add this after copying the project and lock files.",
+        _key_note(target, "Build with --secret id=hub_key,env=HUB_KEY. No layer stores the key."),
+        "The image needs curl and Git 2.31 or later." if target.has_sources else "",
+        _coverage_note(target, tool),
+    )
+
+
+def _ci(target: Target, tool: str) -> Step:
+    return _step(
+        target,
+        f"{tool}-ci",
+        "Run at the start of each job",
+        _key_note(target, "Store an API key that can fetch as the secret HUB_KEY."),
+        _coverage_note(target, tool),
+    )
+
+
+def _dependency(target: Target, tool: str, gleam_entries: str | None) -> Step:
+    if tool != "gleam":
+        return _step(target, f"{tool}-dependency", "Add a dependency")
+    note = (
+        "Versions are pinned, not resolved. List every package from this hub under [dependencies], "
+        "including transitive ones. Each package's page shows its complete list."
+    )
+    step = _step(target, "gleam-dependency", "Add a dependency", note)
+    return replace(step, text=gleam_entries or step.text)
+
+
+def _publish_title(target: Target) -> str:
+    return f"Publish to {target.repository}" if target.private else "Publish publicly"
+
+
+def _publish(target: Target, tool: str) -> list[Step]:
+    tool_notes = {
+        "mix": "This also publishes documentation, which needs ex_doc in deps. "
+        "Without it, run mix hex.publish package.",
+        "rebar3": "rebar3 does not report a pending approval or secret scan findings, "
+        "so check the package page afterward.",
+        "gleam": "Adjust the package name and version. "
+        "Do not use gleam publish, which connects to hex.pm.",
+    }
+    publish = _step(
+        target,
+        f"{tool}-publish",
+        _publish_title(target),
+        "Replace KEY with an API key that has write permission."
+        if target.publish_key == snippets.KEY_PLACEHOLDER
+        else "The command contains your new API key.",
+        "" if target.private else "Everyone who can read this hub can download the source code.",
+        tool_notes[tool],
+    )
+    if tool != "rebar3":
+        return [publish]
+    note = "Merge the second line with any existing hex term."
+    return [_step(target, "rebar3-plugin", "Add the publishing plugin", note), publish]
+
+
+def _workflows(target: Target, tool: str) -> dict[str, list[Step]]:
+    trusted = f"{_publish_title(target)} without a stored secret"
+    check = gate(target.url, target.repository, closed=not target.anonymous_read)
+    if tool == "gleam":
+        note = f"HUB_TOKEN is the CI job's ID token. {TRUSTED_NOTE}"
+        return {"Trusted publishing": [_step(target, "gleam-trusted", trusted, note)]}
+    if tool == "rebar3":
+        return {}
+    workload = _step(
+        target,
+        "github-workload",
+        f"{_publish_title(target)} with Hex 2.6 workload identity",
+        f"{TRUSTED_NOTE} Private dependencies must use organization: instead of repo:.",
+    )
+    return {
+        "GitHub Actions": [
+            _step(target, "github-fetch", "Run the tests"),
+            _step(target, "github-trusted", trusted, TRUSTED_NOTE),
+            # Hex sends this credential only to organizations, so public packages must be open.
+            *([workload] if target.anonymous_read else []),
+        ],
+        "GitLab CI": [
+            _step(target, "gitlab-fetch", "Run the tests"),
+            _step(target, "gitlab-trusted", trusted, TRUSTED_NOTE, "The tag must be protected."),
+        ],
+        "Forgejo Actions": [_step(target, "forgejo-trusted", trusted, TRUSTED_NOTE)],
+        "Vulnerability gate": [check],
+    }

@@ -1,0 +1,235 @@
+"""The steps that send a whole build through the hub, for each tool. `setups` formats them.
+
+Steps are shell commands that run in order, and stop at the first failure. Outside a laptop, they
+read the API key from the variable HUB_KEY.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from hexhub.formats import git_names
+from hexhub.schema import PUBLIC
+from hexhub.snippets.target import Target
+
+KEY = '"$HUB_KEY"'
+SIGN_OUT = "mix hex.user deauth"
+REBAR3_DIRECTORY = "~/.config/rebar3"
+REBAR3_SCRIPT = f"{REBAR3_DIRECTORY}/rebar.config.script"
+REBAR3_MARKER = "%% HexHub setup"
+GLEAM_KEY_FILE = "~/.hexhub-git-key"
+
+
+@dataclass(frozen=True, slots=True)
+class Recipe:
+    """One tool's steps."""
+
+    laptop: Sequence[str]
+    """Configures a machine permanently, and stores the key."""
+    undo: Sequence[str]
+    job: Sequence[str]
+    """Configures a machine that is deleted after the build, and can store the key."""
+    image: Sequence[str]
+    """Configures an image, without the key."""
+    fetch: Sequence[str]
+    """Fetches a project's dependencies on a configured machine."""
+    image_fetch: Sequence[str]
+    """The same in an image, where it must leave no key behind."""
+
+
+def mix(target: Target) -> Recipe:
+    """Return the steps for mix. They are the same for Hex 2.0 to 2.6."""
+    install_hex, install_rebar3 = install_builds(target)
+    names = [*target.organizations, *(vendor.name for vendor in target.vendors)]
+    private = [add_organization(target, name, KEY) for name in target.organizations]
+    private += [add_vendor(target, each.name, each.fingerprint, KEY) for each in target.vendors]
+    undo = [f"mix hex.repo remove {name}" for name in names]
+    public, reset, authorize = [], [], []
+    if replaces_hexpm(target):
+        public = replace_hexpm(target)
+        private = [*authenticate_hexpm(target, KEY), *private]
+        # Hex sends stored credentials to whichever server is `hexpm`, and a mirror overrides that.
+        reset = [SIGN_OUT, "mix hex.config mirror_url --delete"]
+        undo = [SIGN_OUT, *undo, "mix hex.repo remove hexpm", "mix hex.config api_url --delete"]
+        # For `organization:`. Not on a laptop, because Hex 2.6 keeps this for only 25 minutes.
+        mirrored = [vendor.name for vendor in target.vendors if vendor.is_organization]
+        authorize = [
+            f"mix hex.organization auth {name} --key {KEY}"
+            for name in (*target.organizations, *mirrored)
+        ]
+    fetch = [*_git_settings(target, "mix.lock"), "mix deps.get"]
+    if target.has_sources:
+        fetch += install_downloads(target)
+    with_key = [*public, *private, *authorize]
+    temporary = ['export HEX_HOME="$(mktemp -d)"', *with_key, *fetch, 'rm -r "$HEX_HOME"']
+    key = [f"HUB_KEY={target.read_key}"] if private else []
+    return Recipe(
+        laptop=[*key, install_hex, *reset, *public, *private, install_rebar3],
+        undo=undo,
+        job=[install_hex, install_rebar3, *with_key],
+        # Without the URLs, a later step would request private names from hex.pm.
+        image=[install_hex, install_rebar3, *public],
+        fetch=fetch,
+        image_fetch=temporary if private else fetch,
+    )
+
+
+def replaces_hexpm(target: Target) -> bool:
+    """Whether mix fetches public packages from the hub. Without an upstream, it lacks hex.pm's."""
+    return target.has_upstream or not target.private
+
+
+def install_builds(target: Target) -> list[str]:
+    """Return the commands that install Hex and rebar3. Elixir before 1.18 reads only HEX_MIRROR."""
+    mirror = f"HEX_MIRROR={target.url} " if target.has_upstream else ""
+    return [f"{mirror}mix local.{each} --force --if-missing" for each in ("hex", "rebar")]
+
+
+def replace_hexpm(target: Target) -> list[str]:
+    """Return the commands that make Hex use the hub in place of hex.pm.
+
+    Hex sends credentials to the URL of `hexpm`, and to the stored API URL, where it exchanges keys
+    and renews tokens. Both default to hex.pm, so both change before Hex receives a credential.
+    """
+    return [
+        f"mix hex.config api_url {target.url}/api",
+        f"mix hex.repo add hexpm {target.url}/repo --fetch-public-key {target.fingerprint}",
+    ]
+
+
+def authenticate_hexpm(target: Target, key: str) -> list[str]:
+    """Return any command that follows `replace_hexpm`. Hex 2.6 fails if `add` has the key."""
+    return [] if target.anonymous_read else [f"mix hex.repo set hexpm --auth-key {key}"]
+
+
+def add_organization(target: Target, name: str, key: str) -> str:
+    """Return the command that adds an organization. Hex 2.3 to 2.4.2 reject `repo: "hub:ORG"`."""
+    return _add_repository(name, f"{target.url}/repos/{name}", target.fingerprint, key)
+
+
+def add_vendor(target: Target, name: str, fingerprint: str, key: str) -> str:
+    """Return the command that adds a mirrored repository, with its vendor's fingerprint."""
+    return _add_repository(name, f"{target.url}/upstreams/{name}", fingerprint, key)
+
+
+def _add_repository(name: str, url: str, fingerprint: str, key: str) -> str:
+    return f"mix hex.repo add {name} {url} --fetch-public-key {fingerprint} --auth-key {key}"
+
+
+def install_downloads(target: Target) -> list[str]:
+    """Return the commands that install a project's precompiled NIFs and tools."""
+    url = f"{target.url}/sources/-/install.exs"
+    return ["script=$(mktemp)", f'curl -fsSo "$script" {url}', 'elixir "$script"']
+
+
+def rebar3(target: Target) -> Recipe:
+    """Return the steps for rebar3, which all write one script beside its global configuration."""
+    create = [f"mkdir -p {REBAR3_DIRECTORY}", f"touch {REBAR3_DIRECTORY}/rebar.config"]
+    from_environment = _rebar3_script(target, 'list_to_binary(os:getenv("HUB_KEY", ""))')
+    credentials = f"{REBAR3_DIRECTORY}/hex.config"
+    checks = [
+        _refuse_if(
+            f"grep -qsE '\"hexpm|oauth' {credentials}",
+            f"Remove the hexpm and OAuth entries from {credentials}, or the hub receives them.",
+        ),
+        _refuse_if(
+            f"test -e {REBAR3_SCRIPT} && ! grep -q '^{REBAR3_MARKER}' {REBAR3_SCRIPT}",
+            f"Rename your {REBAR3_SCRIPT}, run this again, and merge the two.",
+        ),
+    ]
+    fetch = [*_git_settings(target, "rebar.lock"), "rebar3 get-deps"]
+    return Recipe(
+        laptop=[*checks, "umask 077", *create, _rebar3_script(target, f'<<"{target.read_key}">>')],
+        undo=[f"grep -q '^{REBAR3_MARKER}' {REBAR3_SCRIPT}", f"rm {REBAR3_SCRIPT}"],
+        job=[*create, from_environment],
+        image=[*create, from_environment],
+        fetch=fetch,
+        image_fetch=fetch,
+    )
+
+
+def _rebar3_script(target: Target, key: str) -> str:
+    """Return the command that writes rebar3's global script, with the Erlang expression `key`.
+
+    rebar3 3.19 reads the URL of `hexpm` only from HEX_CDN. The script sets that variable itself, so
+    no shell can have the key without the URL and send it to hex.pm. It also removes HEX_MIRROR,
+    with which rebar3 3.28 replaces every URL and verifies no signatures.
+    """
+
+    def entry(name: str, url: str, *fields: str) -> str:
+        return f"  Hub#{{{', '.join([_field('name', name), _field('repo_url', url), *fields])}}}"
+
+    with_key = "repo_key => Key"
+    entries = [
+        entry(name, f"{target.url}/repos/{name}", _field("api_repository", name), with_key)
+        for name in target.organizations
+    ]
+    for vendor in target.vendors:
+        url = f"{target.url}/upstreams/{vendor.name}"
+        entries.append(entry(vendor.name, url, with_key, _public_key(vendor.public_key)))
+    # Last, because rebar3 takes a package from the first repository that has its name.
+    public_access = [] if target.anonymous_read else [with_key]
+    entries.append(entry(PUBLIC, f"{target.url}/repo", *public_access))
+    lines = [
+        REBAR3_MARKER,
+        f'os:putenv("HEX_CDN", "{target.url}/repo"),',
+        '[os:unsetenv("HEX_" ++ A ++ "MIRROR" ++ B) || A <- ["", "TRUSTED_"], B <- ["", "_URL"]],',
+        *([f"Key = {key},"] if target.needs_key else []),
+        f"Hub = #{{{_field('api_url', f'{target.url}/api')}, {_public_key(target.public_key)}}},",
+        "Repos = [",
+        *",\n".join(entries).splitlines(),
+        "],",
+        "Hex = [{repos, Repos} | proplists:get_value(hex, CONFIG, [])],",
+        "lists:keystore(hex, 1, CONFIG, {hex, Hex}).",
+    ]
+    quoted = "".join(f" \\\n  '{line}'" for line in lines)
+    return f"printf '%s\\n' > {REBAR3_SCRIPT}{quoted}"
+
+
+def _field(name: str, value: str) -> str:
+    return f'{name} => <<"{value}">>'
+
+
+def _public_key(pem: str) -> str:
+    return _field("repo_public_key", "\\n".join(pem.strip().splitlines()))
+
+
+def gleam(target: Target) -> Recipe:
+    """Return the steps for Gleam, which can fetch only Git dependencies from the hub."""
+    laptop, undo, job = [], [], []
+    if target.needs_key:
+        laptop = [
+            "umask 077",
+            f"echo {target.read_key} > {GLEAM_KEY_FILE}",
+            _git_credentials(target, "--global", f"$(cat {GLEAM_KEY_FILE})"),
+        ]
+        undo = [f"git config --global --unset credential.{target.url}.helper"]
+        undo.append(f"rm {GLEAM_KEY_FILE}")
+        job = [_git_credentials(target, "--global", "$HUB_KEY")]
+    fetch = [*_git_settings(target, "manifest.toml"), "gleam deps download"]
+    return Recipe(laptop, undo, job, image=job, fetch=fetch, image_fetch=fetch)
+
+
+def _git_settings(target: Target, lock: str) -> list[str]:
+    """Return the steps that make Git fetch public dependencies from the hub, in this shell only."""
+    if not target.has_sources:
+        return []
+    auth = "" if target.anonymous_mirror else ' -H "Authorization: $HUB_KEY"'
+    return [
+        "settings=$(mktemp)",
+        f'curl -fsS --retry 10{auth} $(test ! -f {lock} || echo -T {lock}) -o "$settings"'
+        f" {target.url}/sources/-/gitconfig",
+        *([_git_credentials(target, '-f "$settings"', "$HUB_KEY")] if auth else []),
+        'export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=include.path GIT_CONFIG_VALUE_0="$settings"',
+    ]
+
+
+def _git_credentials(target: Target, file: str, key: str) -> str:
+    """A helper rather than a header, which Git would also send to the target of a redirect."""
+    helper = f"!f() {{ echo username={git_names.NETRC_LOGIN}; echo password={key}; }}; f"
+    return f"git config {file} credential.{target.url}.helper '{helper}'"
+
+
+def _refuse_if(condition: str, message: str) -> str:
+    return f"if {condition}; then\n  echo '{message}'; exit 1\nfi"

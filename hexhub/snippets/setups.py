@@ -1,0 +1,62 @@
+"""Formats a tool's recipe for the place where it runs: a laptop, a Docker build or a CI job."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from hexhub.snippets import recipes
+from hexhub.snippets.recipes import Recipe
+from hexhub.snippets.target import Target
+
+TOOLS: dict[str, Callable[[Target], Recipe]] = {
+    "mix": recipes.mix,
+    "rebar3": recipes.rebar3,
+    "gleam": recipes.gleam,
+}
+
+
+def laptop(tool: str, target: Target) -> str:
+    """The commands that configure a machine. Empty if the tool needs no configuration."""
+    return subshell(TOOLS[tool](target).laptop)
+
+
+def undo(tool: str, target: Target) -> str:
+    """The commands that reverse `laptop`."""
+    return subshell(TOOLS[tool](target).undo)
+
+
+def project(tool: str, target: Target) -> str:
+    """The commands that fetch a project's dependencies after `laptop`, with allowed sources."""
+    key = [] if target.anonymous_mirror else [f"export HUB_KEY={target.read_key}"]
+    return subshell([*key, *TOOLS[tool](target).fetch])
+
+
+def docker(tool: str, target: Target) -> str:
+    """Dockerfile steps that fetch dependencies, with any key as a build secret."""
+    recipe = TOOLS[tool](target)
+    fetch, mount = list(recipe.image_fetch), ""
+    if target.needs_key:
+        fetch.insert(0, 'export HUB_KEY="$(cat /run/secrets/hub_key)"')
+        mount = "--mount=type=secret,id=hub_key \\\n    "
+    prepare = f"RUN {_chain(recipe.image)}\n" if recipe.image else ""
+    return f"{prepare}RUN {mount}{_chain(fetch)}"
+
+
+def ci(tool: str, target: Target) -> str:
+    """The commands of a CI job that has any key in HUB_KEY."""
+    return "\n".join(["set -e", *job_steps(tool, target)])
+
+
+def job_steps(tool: str, target: Target) -> list[str]:
+    """The same commands for a workflow whose shell already stops at the first failure."""
+    recipe = TOOLS[tool](target)
+    return [*recipe.job, *recipe.fetch]
+
+
+def subshell(steps: Sequence[str]) -> str:
+    """Stop at the first failure, without closing the user's terminal or changing its variables."""
+    return "\n".join(["(", "set -e", *steps, ")"]) if steps else ""
+
+
+def _chain(steps: Sequence[str]) -> str:
+    return " \\\n    && ".join(steps)
