@@ -79,6 +79,8 @@ def check_files_and_variables(node: LocalNode) -> Iterator[Finding]:
     """Report files that the service cannot use, and settings that are probably mistakes."""
     for problem, fix in node_files.find_inaccessible(node):
         yield Finding("permissions", "bad", problem, fix)
+    for problem, fix in node.ignored_lines:
+        yield Finding("settings", "note", problem, fix)
     names = {*os.environ, *(node.launch.variables if node.launch else ())}
     for name, meant in find_misspelled(sorted(names)).items():
         yield Finding("settings", "note", f"{name} is not a setting", f"did you mean {meant}?")

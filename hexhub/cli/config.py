@@ -29,6 +29,8 @@ def config() -> None:
 @click.pass_obj
 def config_show(options: Options, as_json: bool) -> None:
     """Show every setting, its value, and its source."""
+    for problem, fix in options.local.ignored_lines:
+        warn(f"{problem}: {fix}")
     settings = describe(options.config)
     rows = [(setting.name, setting.value, setting.source) for setting in settings]
     show([asdict(s) for s in settings], as_json, format_table(rows, ("NAME", "VALUE", "SOURCE")))
@@ -46,8 +48,10 @@ def config_reference() -> None:
 def config_check(options: Options, as_json: bool) -> None:
     """Validate the settings without starting a node.
 
-    Exit code 1: a setting is invalid.
+    Exit code 1: a setting is invalid, or systemd ignores a line of the service's environment file.
     """
+    if ignored := options.local.ignored_lines:
+        raise Failed("\n".join(f"{problem}: {fix}" for problem, fix in ignored))
     check_listening(options.config)
     check_data_dir(options.config)
     check_extras(options.config)

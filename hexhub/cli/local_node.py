@@ -111,6 +111,11 @@ class LocalNode:
         is_ours = found and _is_same(load_launch(found, check=False).data_dir, self.data_dir)
         return found if is_ours else None
 
+    @property
+    def ignored_lines(self) -> tuple[tuple[str, str], ...]:
+        """The problem and the fix for each line that systemd ignores in an environment file."""
+        return self.service.ignored if self.service else ()
+
     @cached_property
     def config(self) -> Config:
         """The node's settings, with this shell's as overrides. Raises CannotStart."""

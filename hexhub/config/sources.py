@@ -163,14 +163,14 @@ def _toml_to_text(key: str, value: object, path: Path) -> str:
     )
 
 
-def read(path: Path, what: str) -> str:
+def read(path: Path, what: str, decode: Callable[[bytes], str] = text_file.decode) -> str:
     """Read a settings or secret file. Raises CannotStart, calling the file `what`."""
     try:
         with path.open("rb") as file:
             content = file.read(_MOST_BYTES + 1)
         if len(content) > _MOST_BYTES:
             raise CannotStart(f"the {what} {path} is larger than {_MOST_BYTES} bytes")
-        return text_file.decode(content)
+        return decode(content)
     except OSError as error:
         raise CannotStart(f"the {what} {path} cannot be read: {error.strerror}") from error
     except Malformed as error:

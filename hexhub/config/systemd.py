@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import os
 import re
 import shlex
@@ -14,6 +15,7 @@ from hexhub.config.data_directories import home_from_environment
 from hexhub.config.launch import Launch, Variable, variables_of_options
 from hexhub.config.sources import read
 from hexhub.errors import CannotStart
+from hexhub.formats import text_file
 
 USER = "hexhub"
 
@@ -26,6 +28,10 @@ _SPECIFIERS = {
     "p": "hexhub",
     "S": "/var/lib",
 }
+_BOM = "\ufeff"
+_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_QUOTED = re.compile(r"""[ \t]*(?:'([^']*)'|"((?:[^"\\]|\\.)*)")""", re.DOTALL)
+_UNQUOTED = re.compile(r"(?:[^\\\n]|\\.)*", re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +41,8 @@ class Service:
     launch: Launch
     user: str
     problem: str | None
+    ignored: tuple[tuple[str, str], ...] = ()
+    """The problem and the fix for each line of an environment file that has no effect."""
 
     @property
     def data_dir(self) -> Path | None:
@@ -56,6 +64,7 @@ def read_service() -> Service:
     variables: dict[str, Variable] = {}
     options: dict[str, Variable] = {}
     files: list[str] = []
+    ignored: list[tuple[str, str]] = []
     user, directory, problem = "root", Path("/"), None
     try:
         directives = list(_directives())
@@ -81,13 +90,16 @@ def read_service() -> Service:
         path = Path(file.removeprefix("-"))
         if service_paths.may_exist(path):
             try:
-                for name, value in parse_environment(read(path, "environment file")).items():
-                    variables[name] = Variable(value, f"file {path}")
+                content = read(path, "environment file", _decode)
             except CannotStart as error:
                 problem = str(error)
+                continue
+            assigned, fixes = parse_environment(content)
+            variables |= {name: Variable(value, f"file {path}") for name, value in assigned.items()}
+            ignored += [(f"systemd ignores line {n} of {path}", fix) for n, fix in fixes.items()]
     environ = {name: variable.value for name, variable in variables.items()}
     home = home_from_environment({"HOME": os.path.expanduser(f"~{user}")} | environ)
-    return Service(Launch(variables | options, directory, home), user, problem)
+    return Service(Launch(variables | options, directory, home), user, problem, tuple(ignored))
 
 
 def _default_directives() -> list[tuple[str, str, str]]:
@@ -125,24 +137,60 @@ def _split(value: str) -> list[str]:
         return []
 
 
-def parse_environment(text: str) -> dict[str, str]:
-    """Parse an `EnvironmentFile`. As in systemd, only a quote at the start of a value is special."""
-    variables = {}
-    lines = iter(text.splitlines())
-    for line in lines:
-        name, is_assignment, value = line.lstrip().partition("=")
-        if not is_assignment or name.startswith(("#", ";")):
-            continue
-        pieces = [value.lstrip()]
-        while (len(pieces[-1]) - len(pieces[-1].rstrip("\\"))) % 2:
-            pieces[-1:] = [pieces[-1][:-1], next(lines, "")]
-        variables[name.strip()] = _unquote("".join(pieces).rstrip())
-    return variables
+def _decode(content: bytes) -> str:
+    """Decode an environment file. Unlike HexHub, systemd supports neither a BOM nor UTF-16."""
+    if b"\0" in content:
+        return "\0"
+    return (_BOM if content.startswith(codecs.BOM_UTF8) else "") + text_file.decode(content)
 
 
-def _unquote(value: str) -> str:
-    if len(value) > 1 and value[0] == value[-1] == "'":
-        return value[1:-1]
-    if len(value) > 1 and value[0] == value[-1] == '"':
-        return re.sub(r'\\(["\\`$])', r"\1", value[1:-1])
-    return re.sub(r"\\(.)", r"\1", value)
+def parse_environment(text: str) -> tuple[dict[str, str], dict[int, str]]:
+    """Parse an `EnvironmentFile`. Return its variables, and a fix for each ignored line's number.
+
+    A fix never quotes its line, because any part of a malformed line may be a secret.
+    """
+    if "\0" in text:
+        return {}, {1: "save the file as UTF-8, because systemd skips all of a UTF-16 file"}
+    variables, fixes, number = {}, {}, 1
+    while text:
+        line = text.partition("\n")[0]
+        name, is_assignment, _ = line.partition("=")
+        end = len(line)
+        if line.removeprefix(_BOM).strip()[:1] not in ("", "#", ";"):
+            value, end = _parse_value(text, len(name) + 1) if is_assignment else ("", end)
+            name = name.strip(" \t")
+            if value is None:
+                fixes[number] = "close its quote, or the following lines have no effect either"
+            elif is_assignment and _NAME.fullmatch(name):
+                variables[name] = value
+            else:
+                fixes[number] = _suggest_fix(name, is_assignment=bool(is_assignment))
+        number += text.count("\n", 0, end + 1)
+        text = text[end + 1 :]
+    return variables, fixes
+
+
+def _suggest_fix(name: str, *, is_assignment: bool) -> str:
+    if name.startswith(_BOM):
+        return "save the file as UTF-8 without a byte order mark"
+    if not is_assignment:
+        return "write it as NAME=value, or start a comment with #"
+    if name.split()[:1] == ["export"]:
+        return "remove `export`"
+    return "use only letters, digits and underscores in the name, and no leading digit"
+
+
+def _parse_value(text: str, at: int) -> tuple[str | None, int]:
+    """Return the value at an offset, or None if a quote is not closed, and the offset of its end.
+
+    As in systemd, only quotes at the start of a value are special, and they may span lines.
+    """
+    value = ""
+    while quoted := _QUOTED.match(text, at):
+        value += quoted[1] or re.sub(r'\\(?:\n|(["\\`$]))', r"\1", quoted[2] or "")
+        at = quoted.end()
+    rest = _UNQUOTED.match(text, at)
+    assert rest is not None
+    if rest[0].lstrip().startswith(("'", '"')):
+        return None, len(text)
+    return value + re.sub(r"\\(?:\n|(.))", r"\1", rest[0].strip()), rest.end()

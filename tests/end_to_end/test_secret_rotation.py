@@ -61,7 +61,7 @@ class Machine:
             if node.runs:
                 node.stop()
             file = self.etc / "hexhub.env"
-            given = systemd.parse_environment(file.read_text()) if file.exists() else {}
+            given = systemd.parse_environment(file.read_text())[0] if file.exists() else {}
             node.environment = self.environment | given
             node.launch()
         return str(node.process.pid if node.runs else 0)

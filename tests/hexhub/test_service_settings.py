@@ -21,12 +21,18 @@ from hexhub.errors import CannotStart
         ('A="a \\"b\\" \\n $c"', 'a "b" \\n $c'),
         ("A=it's #1", "it's #1"),
         ("A=one,\\\ntwo", "one,two"),
-        ("A=a\\\\\n#A=b\n;A=c\nnonsense", "a\\"),
+        ("A=a\\\\\n#A=b\n;A=c\n", "a\\"),
+        ('A="one\ntwo,\\\nthree"\n\n', "one\ntwo,three"),
+        ("A='one\nB=two'", "one\nB=two"),
+        ("A='one' \"two\" three", "onetwothree"),
+        ("A=", ""),
+        ("\ufeff# a=b\nA=1", "1"),
+        ("\ufeff\nA=1", "1"),
         ("A=1\r\nA=x=y\r\n", "x=y"),
     ],
 )
 def test_environment_file_syntax(text, value):
-    assert parse_environment(text) == {"A": value}
+    assert parse_environment(text) == ({"A": value}, {})
 
 
 @pytest.mark.parametrize("name", ["HEXHUB_BACKUP_DIR", "STORAGE_PATH", "DATA_DIR"])

@@ -266,6 +266,36 @@ def test_docs_host_that_is_the_hubs_own_is_a_warning(tmp_path, host, warns):
     assert (output.code, "DOCS_HOST is the hub's own host" in output.err) == (0, warns)
 
 
+@pytest.mark.parametrize(
+    ("content", "line", "fix"),
+    [
+        (b"# hub\n\nexport HEXHUB_TITLE=s3cret\n", 3, "remove `export`"),
+        (b"\xef\xbb\xbfHEXHUB_TITLE=s3cret\r\n", 1, "without a byte order mark"),
+        ("HEXHUB_TITLE=s3cret\n".encode("utf-16"), 1, "save the file as UTF-8"),
+        (b"A='1\n2'\nB=3\\\n4\nHEXHUB_TITLE s3cret\n", 5, "NAME=value"),
+        (b"A=1\r\nHEXHUB_TITLE: s3cret==\r\n", 2, "letters, digits and underscores"),
+        (b"=s3cret", 1, "letters, digits and underscores"),
+        (b'A="1\nHEXHUB_TITLE=s3cret\n', 1, "close its quote"),
+    ],
+)
+def test_line_that_systemd_ignores_fails_only_the_check(machine, content, line, fix):
+    (machine.etc / "hexhub.env").write_bytes(content)
+    checked, shown = machine.run("config", "check"), machine.run("config", "show")
+    assert (checked.code, shown.code) == (1, 0)
+    for output in (checked, shown):
+        assert f"systemd ignores line {line} of {machine.etc}/hexhub.env" in output.err
+        assert fix in output.err
+        assert "s3cret" not in output.out + output.err
+    assert machine.run("gen-config", "systemd", "--command", "/bin/hexhub").code == 0
+
+
+def test_every_ignored_line_is_reported_and_the_others_apply(machine):
+    machine.write("hexhub.env", "export ANONYMOUS_READ=false\nPORT=4100\nnonsense\n")
+    assert machine.run("config", "check").err.count("systemd ignores line") == 2
+    found = machine.settings()
+    assert (found["ANONYMOUS_READ"], found["PORT"]) == ("true", "4100")
+
+
 def test_misspelled_variable_of_the_service_is_a_warning(machine):
     machine.write("hexhub.env", "ANONYMOUS_READS=false\n")
     output = machine.run("config", "check")
