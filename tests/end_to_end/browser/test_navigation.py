@@ -1,4 +1,4 @@
-"""Tabs on a phone, and the audit log's filter and download."""
+"""Menus, sidebars, search results, tabs on a phone, and the audit log's filter and download."""
 
 import csv
 
@@ -18,3 +18,12 @@ def test_audit_export_uses_the_filter_form(mara_page):
         mara_page.click("text=Export CSV")
     rows = csv.DictReader(download.value.path().read_text("utf-8-sig").splitlines())
     assert [(row["action"], row["target"]) for row in rows] == [("organization.create", "acme")]
+
+
+def test_documentation_is_the_main_result_when_no_package_matches(page):
+    page.goto("/packages?search=kindle")
+    assert page.locator("main .rows .name").all_inner_texts() == ["Lantern.kindle/2"]
+    assert page.locator("main .empty").count() == 0
+    assert "kindle" not in page.inner_text("aside")
+    page.goto("/packages?search=lantern")
+    assert "In the documentation" in page.inner_text("aside")
