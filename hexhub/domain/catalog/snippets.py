@@ -52,6 +52,12 @@ def mix(repository: str, name: str, app: str, version: str, below: str | None = 
     return _mix(name, app, version, where, below)
 
 
+def mix_with_organization(release: Release, below: str | None = None) -> str:
+    """Return a mix.exs dependency, for a client on which this hub replaces hex.pm."""
+    where = f', organization: "{release.repository}"'
+    return _mix(release.package, release.app, release.version, where, below)
+
+
 def _mix(name: str, app: str, version: str, where: str, below: str | None = None) -> str:
     other = f", hex: {_mix_atom(name)}" if app != name else ""
     bound = f" and < {below.partition('+')[0]}" if below else ""

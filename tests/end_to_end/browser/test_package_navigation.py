@@ -32,3 +32,12 @@ def test_the_sidebar_searches_while_typing_and_restores_its_tree(page):
     expect(page.locator(".sidebar [role=status]")).to_contain_text("1 file matching")
     page.get_by_label("Find a file").fill("")
     expect(page.locator(".sidebar [aria-current]")).to_have_text("lantern.ex")
+
+
+def test_only_a_private_package_offers_an_organization_dependency(mara_page):
+    mara_page.goto("/packages/acme/ledger")
+    mara_page.click(".tools summary")
+    lines = mara_page.locator(".tools pre").all_text_contents()
+    assert '{:ledger, "~> 1.1", organization: "acme"}' in lines
+    mara_page.goto("/packages/lantern")
+    assert "organization:" not in mara_page.text_content(".install")

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import snippets
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -120,6 +121,9 @@ async def render_page(
     with call.hub.store.view() as view:
         values = _shared_context(view, call, found, release, available)
     values["install"] = await git_releases.install_snippets(call, release, available)
+    if values["install"] and repository != PUBLIC and not available.mirrored:
+        line = snippets.mix_with_organization(release, values["upper_bound"])
+        values["install"].append(("mix.exs (organization:)", line))
     values["blocked_dependencies"] = await blocked_dependencies.find(call, release)
     values["dependants"] = await package_dependents.count(call, repository, name)
     values["pending"] = await pending_approvals.visible(call, repository, name)
