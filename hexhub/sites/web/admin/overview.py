@@ -21,7 +21,14 @@ from hexhub.metrics.history import History, Sample, rates_between, sample
 from hexhub.metrics.page import Metrics
 from hexhub.schema import Organization, Package, User
 from hexhub.sites.shared import cluster_members
-from hexhub.sites.web.admin import pipeline, sparklines, status_indicators, upstream, usage
+from hexhub.sites.web.admin import (
+    first_day,
+    pipeline,
+    sparklines,
+    status_indicators,
+    upstream,
+    usage,
+)
 from hexhub.sites.web.common.formatting import ago, short, size
 from hexhub.storage.backends import cache_usage
 from hexhub.tasks import missing_administrators
@@ -56,6 +63,7 @@ async def show(call: Call) -> StreamResponse:
         "overview.html",
         counts=counts,
         alone=alone,
+        first_day=first_day.remaining_steps(call),
         working=len(working),
         clashes=clashes,
         unattended=await missing_administrators.find(hub.store),

@@ -125,4 +125,6 @@ async def test_the_overview_shows_both_members(two: tuple[Browser, Browser]) -> 
         page = (await each.get("/admin")).text
         assert 'data-number="a:lag"' in page
         assert 'data-number="b:lag"' in page
+        assert 'data-number="term"' in page
+        assert "log entries applied" in page
         assert page.count('class="badge good" data-number') >= 2

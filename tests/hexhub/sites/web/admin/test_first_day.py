@@ -1,0 +1,73 @@
+"""A new hub's administration overview."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.hexhub import hubs
+from tests.hexhub.browser import Browser
+from tests.support.polling import eventually
+
+PASSWORD = "a good password"
+URL = "http://hub.example.com"
+
+
+async def administrator(hub):
+    await hub.user("root", password=PASSWORD, admin=True)
+    browser = Browser(hub)
+    await browser.sign_in("root", PASSWORD)
+    return browser
+
+
+async def steps(browser):
+    page = (await browser.get("/admin")).text
+    checklist = page.partition("First-day checklist")[2].partition("</ol>")[0]
+    return re.findall(r"<li>[^<]*<(?:a|code)[^>]*>\s*([^<]+)", checklist)
+
+
+async def test_a_single_node_shows_no_raft_terms(hub):
+    page = (await (await administrator(hub)).get("/admin")).text
+    assert re.findall(r"\b(?:Term|voters?|leader|log entries|Lag)\b", page) == []
+    assert "This hub runs on one node" in page
+
+
+async def test_a_new_hub_lists_its_setup_steps(hub):
+    assert await steps(await administrator(hub)) == [
+        "HEXHUB_URL",
+        "HEXHUB_BACKUP_DIR",
+        "Create an organization",
+        "Add users",
+    ]
+
+
+@pytest.mark.parametrize("proxy", ["", "127.0.0.1"])
+async def test_only_an_untrusted_proxy_is_a_step(tmp_path, proxy):
+    async with hubs.running(tmp_path, hexhub_behind_proxy=proxy) as hub:
+        cookie = f"hexhub={(await administrator(hub)).cookies['hexhub']}"
+        page = await hub.nobody.get("/admin", Cookie=cookie, X_Forwarded_For="192.0.2.7")
+        assert (page.status, b"HEXHUB_BEHIND_PROXY" in page.body) == (200, not proxy)
+
+
+async def test_backups_without_a_passphrase_are_a_step(tmp_path):
+    async with hubs.running(tmp_path, hexhub_backup_dir=str(tmp_path / "backups")) as hub:
+        assert "HEXHUB_BACKUP_PASSPHRASE_FILE" in await steps(await administrator(hub))
+
+
+async def test_the_checklist_disappears_with_its_last_step(tmp_path):
+    async with hubs.running(
+        tmp_path,
+        hexhub_url=URL,
+        hexhub_backup_dir=str(tmp_path / "backups"),
+        hexhub_backup_passphrase="a long enough passphrase",
+    ) as hub:
+        root = await administrator(hub)
+        await hub.organization("acme", await hub.user("mara"))
+        assert await steps(root) == ["Create the first backup"]
+        await root.send("/admin/backups", "/admin/backups/new")
+
+        async def is_hidden():
+            return "First-day checklist" not in (await root.get("/admin")).text
+
+        await eventually(is_hidden, "the first backup")
