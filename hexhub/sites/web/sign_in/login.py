@@ -31,7 +31,7 @@ from hexhub.sites.web.common.return_paths import HOME
 routes = Routes(form_pipeline)
 
 NEW_FOR = timedelta(days=7)
-"""How long new users without an API key land on the setup page after signing in."""
+"""How long a new user lands on the setup page, or the only administrator on the overview."""
 SECOND_FACTOR_TIMEOUT = timedelta(minutes=10)
 """The time allowed for entering the second factor after the first."""
 INVALID_CREDENTIALS = "Invalid username or password"
@@ -40,11 +40,14 @@ USED_CODE = "This code has already been used. Wait for the next one."
 
 
 def _landing(call: Call, username: str) -> str:
-    """Return the default page after sign-in: setup for new users, or else the dashboard."""
+    """Return the default page after sign-in. New users get a page with their next steps."""
     with call.hub.store.view() as view:
-        is_new = call.now - users.find(view, username).created_at < NEW_FOR
-        has_key = keys.has_live(view, f"user:{username}", call.now)
-    return "/setup" if is_new and not has_key else HOME
+        user = users.find(view, username)
+        if call.now - user.created_at >= NEW_FOR:
+            return HOME
+        if users.is_last_administrator(view, user):
+            return "/admin"
+        return HOME if keys.has_live(view, f"user:{username}", call.now) else "/setup"
 
 
 @routes.get("/login", allow=ANYONE)

@@ -11,6 +11,7 @@ from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import docs, package
+from tests.hexhub.sites.web.sign_in.test_password_sign_in import link_for
 
 PASSWORD = "a good password"
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg"><script>alert(1)</script></svg>'
@@ -95,6 +96,14 @@ async def test_a_new_colleague_arrives_at_the_set_up_page(hub: TestHub) -> None:
     assert "nadia" in (await nadia.get("/setup")).text
     made = await nadia.submit(await nadia.get("/setup?repository=hexpm"), "/logout")
     assert (await nadia.sign_in("nadia", PASSWORD)).location == "/setup"
+
+
+async def test_the_first_administrator_arrives_at_the_checklist(hub: TestHub) -> None:
+    await hub.user("root", admin=True)  # with an API key
+    root = Browser(hub)
+    arrived = await root.send(await link_for(hub, "root"), "/password/new", password=PASSWORD)
+    assert arrived.location == "/admin"
+    assert "First-day checklist" in (await root.get("/admin")).text
 
 
 async def test_a_form_of_another_site_signs_nobody_in(hub: TestHub) -> None:
