@@ -2,6 +2,8 @@
 
 import csv
 
+import pytest
+
 
 def test_every_package_tab_is_visible_on_mobile(mara_page):
     mara_page.set_viewport_size({"width": 375, "height": 800})
@@ -9,6 +11,43 @@ def test_every_package_tab_is_visible_on_mobile(mara_page):
     boxes = [tab.bounding_box() for tab in mara_page.locator(".tabs a").all()]
     assert len(boxes) == 9
     assert all(0 <= box["x"] <= 375 - box["width"] for box in boxes)
+
+
+@pytest.mark.parametrize("width", [320, 375])
+@pytest.mark.parametrize("path", ["/packages/lantern", "/orgs/acme"])
+def test_tabs_form_three_aligned_rows_on_mobile(mara_page, path, width):
+    mara_page.set_viewport_size({"width": width, "height": 800})
+    mara_page.goto(path)
+    boxes = [tab.bounding_box() for tab in mara_page.locator(".tabs a").all()]
+    assert [len({box[axis] for box in boxes}) for axis in "xy"] == [3, 3]
+    assert mara_page.evaluate("document.documentElement.scrollWidth") == width
+
+
+@pytest.mark.parametrize(
+    ("path", "menu"), [("/packages", "header .menu"), ("/packages/lantern", ".tools")]
+)
+def test_escape_closes_a_menu(mara_page, path, menu):
+    mara_page.goto(path)
+    mara_page.click(f"{menu} summary")
+    mara_page.keyboard.press("Tab")
+    mara_page.keyboard.press("Escape")
+    assert mara_page.locator(f"{menu}:not([open]) summary:focus").count() == 1
+
+
+def test_sidebar_commands_are_distinct_and_not_clipped(page):
+    command = f"curl https://{'hub.' * 20}example.com/a&b"
+    # The test supplies the sidebar, because clipping needs a longer URL than this hub's.
+    sidebar = f'<aside class="side"><div class="copy"><pre>{command}\nmix deps.get</pre></div>'
+
+    def add_sidebar(route):
+        response = route.fetch()
+        route.fulfill(response=response, body=response.text().replace("</main>", sidebar))
+
+    page.route("**/login", add_sidebar)
+    page.goto("/login")
+    pre = page.locator(".side pre")
+    assert pre.evaluate("pre => pre.scrollWidth <= pre.clientWidth")
+    assert pre.locator(".command").all_text_contents() == [f"{command}\n", "mix deps.get"]
 
 
 def test_audit_export_uses_the_filter_form(mara_page):

@@ -13,6 +13,11 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
+// Commands wrap in a sidebar. An element for each one lets CSS indent its continuation lines.
+for (const pre of document.querySelectorAll(".side .copy pre:not(.token)")) {
+  pre.innerHTML = pre.innerHTML.replace(/.+\n?/g, '<span class="command">$&</span>');
+}
+
 // Copy buttons are created here because they require JavaScript.
 for (const block of document.querySelectorAll(".copy")) {
   const button = document.createElement("button");
@@ -58,6 +63,14 @@ for (const time of document.querySelectorAll("time[datetime]")) {
 document.addEventListener("click", (event) => {
   for (const menu of document.querySelectorAll("details.menu[open]")) {
     if (!menu.contains(event.target)) menu.open = false;
+  }
+});
+
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "Escape") return;
+  for (const menu of document.querySelectorAll("details.menu[open]")) {
+    menu.open = false;
+    menu.querySelector("summary").focus();
   }
 });
 

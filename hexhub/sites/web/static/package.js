@@ -29,13 +29,6 @@ for (const sum of document.querySelectorAll(".sum")) {
   sum.replaceWith(button);
 }
 
-document.addEventListener("keydown", (event) => {
-  const open = event.key === "Escape" && document.querySelector(".choose[open]");
-  if (!open) return;
-  open.open = false;
-  open.querySelector("summary").focus();
-});
-
 const finder = document.querySelector(".finder");
 if (finder) {
   const input = finder.querySelector("input");
