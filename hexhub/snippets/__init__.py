@@ -10,7 +10,14 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
-from hexhub.snippets import ci_workflows, commands, config_files, organizations, setups
+from hexhub.snippets import (
+    ci_workflows,
+    commands,
+    config_files,
+    dependency_bots,
+    organizations,
+    setups,
+)
 from hexhub.snippets.target import KEY_PLACEHOLDER, Target, Vendor
 
 __all__ = ["CATALOG", "KEY_PLACEHOLDER", "Snippet", "Target", "Vendor", "render"]
@@ -75,8 +82,9 @@ CATALOG = {
     "lock-check": Snippet(commands.lock_check),
     "api-search": Snippet(commands.api_search),
     "api-user": Snippet(commands.api_user),
-    "renovate": Snippet(config_files.renovate, "renovate.json"),
-    "dependabot": Snippet(config_files.dependabot, ".github/dependabot.yml"),
+    "renovate": Snippet(dependency_bots.renovate, "renovate.json"),
+    "renovate-self-hosted": Snippet(dependency_bots.renovate_self_hosted, "config.js"),
+    "dependabot": Snippet(dependency_bots.dependabot, ".github/dependabot.yml"),
     "mcp": Snippet(config_files.mcp, ".mcp.json"),
     "mcp-cursor": Snippet(config_files.mcp_cursor, ".cursor/mcp.json"),
     "mcp-vscode": Snippet(config_files.mcp_vscode, ".vscode/mcp.json"),

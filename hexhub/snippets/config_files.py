@@ -1,4 +1,4 @@
-"""Configuration for build tools, Docker, dependency updaters and MCP clients."""
+"""Configuration for build tools, Docker and MCP clients."""
 
 from __future__ import annotations
 
@@ -64,45 +64,6 @@ def mirror_dockerfile(target: Target) -> str:
         f"RUN {commands.mirror_builds(target)}\n"
         f"RUN {commands.mix_mirror(target)} && mix deps.get"
     )
-
-
-def renovate(target: Target) -> str:
-    """The Renovate configuration that looks up updates on the hub."""
-    rules = [{"matchDatasources": ["hex"], "registryUrls": [target.repository_url]}]
-    if target.private:
-        rules[0]["matchPackageNames"] = [target.package]
-        # Renovate calls a dependency with `organization:` NAME:ORG, and appends /repos/ORG itself.
-        rules.append(
-            {
-                "matchDatasources": ["hex"],
-                "registryUrls": [f"{target.url}/repo"],
-                "matchPackageNames": [f"/:{target.repository}$/"],
-            }
-        )
-    config: dict[str, object] = {"packageRules": rules}
-    if target.needs_key:
-        token = "{{ secrets.HUB_KEY }}"
-        config["hostRules"] = [{"hostType": "hex", "matchHost": target.url, "token": token}]
-    return json.dumps(config, indent=2)
-
-
-def dependabot(target: Target) -> str:
-    """The Dependabot configuration that looks up updates on the hub."""
-    auth = "\n    auth-key: ${{ secrets.HUB_KEY }}" if target.needs_key else ""
-    return f"""\
-version: 2
-registries:
-  hub:
-    type: hex-repository
-    repo: "{target.repository}"
-    url: {target.repository_url}{auth}
-    public-key-fingerprint: {target.fingerprint}
-updates:
-  - package-ecosystem: mix
-    directory: /
-    registries: [hub]
-    insecure-external-code-execution: allow
-    schedule: {{interval: weekly}}"""
 
 
 def _mcp_servers(target: Target, variable: str) -> dict[str, object]:

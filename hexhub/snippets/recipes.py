@@ -50,7 +50,8 @@ def mix(target: Target) -> Recipe:
         public = replace_hexpm(target)
         private = [*authenticate_hexpm(target, KEY), *private]
         # Hex sends stored credentials to whichever server is `hexpm`, and a mirror overrides that.
-        reset = [SIGN_OUT, "mix hex.config mirror_url --delete"]
+        mirrors = ("mirror_url", "trusted_mirror_url")
+        reset = [SIGN_OUT, *(f"mix hex.config {each} --delete" for each in mirrors)]
         undo = [SIGN_OUT, *undo, "mix hex.repo remove hexpm", "mix hex.config api_url --delete"]
         # For `organization:`. Not on a laptop, because Hex 2.6 keeps this for only 25 minutes.
         mirrored = [vendor.name for vendor in target.vendors if vendor.is_organization]
@@ -154,7 +155,8 @@ def _rebar3_script(target: Target, key: str) -> str:
 
     rebar3 3.19 reads the URL of `hexpm` only from HEX_CDN. The script sets that variable itself, so
     no shell can have the key without the URL and send it to hex.pm. It also removes HEX_MIRROR,
-    with which rebar3 3.28 replaces every URL and verifies no signatures.
+    with which rebar3 3.28 replaces every URL and verifies no signatures. rebar3 merges entries by
+    name, so the script omits one that the project points at another server, such as a vendor's.
     """
 
     def entry(name: str, url: str, *fields: str) -> str:
@@ -180,7 +182,11 @@ def _rebar3_script(target: Target, key: str) -> str:
         "Repos = [",
         *",\n".join(entries).splitlines(),
         "],",
-        "Hex = [{repos, Repos} | proplists:get_value(hex, CONFIG, [])],",
+        'Project = case file:consult("rebar.config") of {ok, Terms} -> Terms; _ -> [] end,',
+        "Elsewhere = [N || {hex, H} <- Project, {repos, Rs} <- H, #{name := N, repo_url := U} <- Rs,",
+        f'  N /= <<"{PUBLIC}">>, string:prefix(U, "{target.url}/") == nomatch],',
+        "Used = [R || #{name := N} = R <- Repos, not lists:member(N, Elsewhere)],",
+        "Hex = [{repos, Used} | proplists:get_value(hex, CONFIG, [])],",
         "lists:keystore(hex, 1, CONFIG, {hex, Hex}).",
     ]
     quoted = "".join(f" \\\n  '{line}'" for line in lines)

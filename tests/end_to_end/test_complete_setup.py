@@ -203,6 +203,7 @@ def test_a_laptop_that_was_configured_before(tmp_path, version):
 
         # A transparent mirror, a hex.pm organization, and a project that lists a repository itself.
         laptop.run(f"{mix}\nmix hex.config mirror_url {url}")
+        laptop.run("mix hex.config trusted_mirror_url https://mirror.example.com")
         entry = '\'$repos\',#{<<"hexpm:old">> => #{auth_key => <<"for hex.pm">>},'
         stored = laptop.home / ".hex/hex.config"
         stored.write_text(re.sub(r"'\$repos',\s*#\{", lambda _: entry, stored.read_text()))
@@ -233,6 +234,23 @@ def test_a_laptop_that_was_configured_before(tmp_path, version):
         setups = [lab.block(f"{tool}, Laptop: Run once") for tool in BUILD]
         laptop.run("\n".join([*setups, *BUILD.values()]))
         assert [fetched(laptop, tool) for tool in BUILD] == [ORIGINS, ORIGINS]
+
+
+@pytest.mark.parametrize("version", ["oldest", "current"])
+def test_rebar3_sends_no_key_to_a_vendor_that_the_project_names(tmp_path, version):
+    vendor, received = Registry("oban"), []
+    vendor.respond = lambda path, authorization: received.append(authorization) or (404, {}, b"")
+    with running_lab(tmp_path, version, "true") as lab, vendor.serve() as url:
+        lab.open_page()
+        laptop = lab.machine("laptop")
+        own = rebar3.Repository("oban", url, PEM.decode()).term()
+        config = f"{{deps, [erl_core]}}.\n{{hex, [{{repos, [{own}]}}]}}.\n"
+        (laptop.directory / "rebar.config").write_text(config)
+
+        laptop.run(f"{lab.block('rebar3, Laptop: Run once')}\nrebar3 get-deps")
+
+        assert fetched(laptop, "rebar3") == {"core": "acme"}
+        assert set(received) == {None}
 
 
 def gleam_project(name):

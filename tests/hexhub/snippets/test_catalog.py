@@ -12,7 +12,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import yaml
 
 from hexhub.snippets import CATALOG, Target, Vendor, render
 from tests.hexhub import hubs
@@ -83,6 +82,7 @@ VALIDATORS = {
     r"github/workflows": lambda files: check("actionlint", *files),
     r"forgejo/workflows": forgejo,
     r"gitlab-ci": schema("gitlab-ci"),
+    r"config\.js$": lambda files: [check("node", "--check", file) for file in files],
     r"dependabot": schema("dependabot"),
     r"renovate": schema("renovate"),
 }
@@ -153,23 +153,9 @@ def test_hex_mirror_is_set_only_for_installing_builds():
         assert not re.findall(r"HEX_\w*MIRROR\w*(?:: |=(?!\S+ mix local\.)).*", text)
 
 
-def test_dependabot_may_evaluate_mix_files():
-    """With a registry and without this option, its Hex parser aborts."""
-    (update,) = yaml.safe_load(render("dependabot", PRIVATE))["updates"]
-    assert update["insecure-external-code-execution"] == "allow"
-
-
 def test_forgejo_installs_node_before_the_first_action():
     workflow = render("forgejo-trusted", PRIVATE)
     assert workflow.index("nodejs") < workflow.index("uses:")
-
-
-def test_renovate_matches_both_forms_of_private_dependency():
-    rules = json.loads(render("renovate", PRIVATE))["packageRules"]
-    assert [(rule["matchPackageNames"], rule["registryUrls"]) for rule in rules] == [
-        (["my_package"], ["https://hub.example.com/repos/acme"]),
-        (["/:acme$/"], ["https://hub.example.com/repo"]),
-    ]
 
 
 def test_templates_do_not_define_client_commands():

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from hexhub import snippets
 from hexhub.sites.web.common.setup_snippets import Step, gate
-from hexhub.snippets import Target, recipes
+from hexhub.snippets import Target, dependency_bots, recipes
 
 TOOLS = {"mix": "mix", "rebar3": "rebar3", "gleam": "Gleam"}
 PLACES = {"laptop": "Laptop", "docker": "Docker", "ci": "CI"}
@@ -89,11 +89,12 @@ def sections(target: Target) -> dict[str, dict[str, list[Step]]]:
             "Use it instead of the setup above, not in addition."
         )
         partial["Transparent mirror only"] = [_step(target, "mirror", "Use the mirror", note)]
+    bots = dependency_bots.bot_steps(target)
     return {
         "Alternatives": partial,
         "Dependency bots": {
-            "Renovate": [_step(target, "renovate", "Add the registry")],
-            "Dependabot": [_step(target, "dependabot", "Add the registry")],
+            bot: [_step(target, *step) for step in bots if step[0].startswith(bot.lower())]
+            for bot in ("Renovate", "Dependabot")
         },
         "Assistants": {
             "MCP server": [

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from pathlib import Path
 
@@ -10,7 +9,6 @@ import pytest
 
 from hexhub.mail import text
 from hexhub.sites.web.common import setup_snippets
-from hexhub.snippets import Target, render
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
@@ -18,27 +16,6 @@ from tests.hexhub.mail.test_text import VALUES
 from tests.support import setup_page
 
 URL = "https://hub.example"
-
-
-def renovate(repository: str, *, closed: bool = False) -> dict[str, object]:
-    """The configuration on the page "Set up"."""
-    found = json.loads(render("renovate", Target(URL, repository, anonymous_read=not closed)))
-    assert isinstance(found, dict)
-    return found
-
-
-@pytest.mark.parametrize(
-    ("repository", "where"), [("hexpm", f"{URL}/repo"), ("acme", f"{URL}/repos/acme")]
-)
-def test_renovate_asks_where_this_hub_signs(repository: str, where: str) -> None:
-    """It checks every package against the key beside it, and knows no private name by itself."""
-    found = renovate(repository)
-    assert found["packageRules"][0]["registryUrls"] == [where]
-    assert ("hostRules" in found) is (repository != "hexpm")
-
-
-def test_renovate_has_a_key_for_a_closed_hub() -> None:
-    assert renovate("hexpm", closed=True)["hostRules"][0]["matchHost"] == URL
 
 
 async def page(hub: TestHub, path: str) -> str:
