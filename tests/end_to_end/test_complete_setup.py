@@ -230,6 +230,8 @@ def test_a_laptop_that_was_configured_before(tmp_path, version):
         diagnosis = laptop.try_run(lab.doctor())
         assert "BAD   rebar3 has a different public key" in diagnosis.text
 
+        renewed = rebar3.Repository("acme", f"{url}/repos/acme", lab.node.public_key()).term()
+        replace_in(laptop.directory / "rebar.config", own, renewed)
         lab.open_page()
         setups = [lab.block(f"{tool}, Laptop: Run once") for tool in BUILD]
         laptop.run("\n".join([*setups, *BUILD.values()]))

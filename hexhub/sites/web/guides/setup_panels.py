@@ -15,6 +15,7 @@ GLEAM_NOTE = "This covers only Git dependencies. Gleam always fetches Hex packag
 SIGN_OUT_NOTE = (
     "The hub replaces hex.pm for mix on this machine, also for publishing, and mix is signed out."
 )
+REBAR3_NOTE = "rebar3 then starts its output with lines that name this script."
 TRUSTED_NOTE = (
     "First add the source repository as a trusted publisher of the package or organization."
 )
@@ -139,6 +140,7 @@ def _laptop(target: Target, tool: str) -> list[Step]:
         "Run once on each machine",
         "" if has_key or not target.needs_key else "Replace KEY with an API key that can fetch.",
         SIGN_OUT_NOTE if tool == "mix" and recipes.replaces_hexpm(target) else "",
+        REBAR3_NOTE if tool == "rebar3" else "",
         _coverage_note(target, tool),
     )
     if not setup.text:
