@@ -23,7 +23,6 @@ def test_gleam_follows_the_manual(node, mara, outside, tmp_path):
     node.create_organization("acme", admin="mara")
     read_key = node.create_key("mara", "repository:acme", name="fetch")
     manual = (ROOT / "docs/gleam.md").read_text().replace("https://hub.example.com", node.url)
-    manual = manual.replace("hub.example.com", "127.0.0.1")
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     variables = {"PATH": path, "GIT_TERMINAL_PROMPT": "0", **outside.environment}
 
@@ -38,7 +37,7 @@ def test_gleam_follows_the_manual(node, mara, outside, tmp_path):
         (tmp_path / name / f"src/{name}.gleam").write_text(code)
         return Machine(tmp_path, tmp_path / name, variables)
 
-    (tmp_path / ".netrc").write_text(*section("Store an API key", read_key))
+    Machine(tmp_path, tmp_path, variables).run(*section("Store an API key", read_key))
     publish, with_curl = section("Publish a package")
     project("my_package", "", "pub fn value() { 4200 }").run(publish)
     project("other", "", "pub fn value() { 1 }").run(with_curl.replace("my_package", "other"))

@@ -87,7 +87,9 @@ def test_manual_moves_a_large_organization_from_a_rate_limited_source(node, tmp_
     listed = node.request("GET", "/api/repos/acme/packages/lib599/owners", key=key).json()
     assert {each["username"]: each["level"] for each in listed} == owners
     shutil.rmtree(project / "deps")
-    script = commands("clients.md", "CI").replace("https://hub.example.com", node.url)
+    script = commands("clients.md", "CI without an upstream").replace(
+        "https://hub.example.com", node.url
+    )
     script = script.replace("KEY", key).replace("FINGERPRINT", node.fingerprint())
     developer(tmp_path / "after").shell(
         project, script.replace("deps.get", "deps.get --check-locked")

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from hexhub.snippets import Target, organizations
+from hexhub.snippets import Target, recipes
 from tests.end_to_end import hex_clients
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.person import Person
@@ -30,7 +30,7 @@ def project(tmp_path):
 def mix(node, project, tmp_path):
     mix = Mix(tmp_path / "home", hex_clients.require("current").environment)
     target = Target(node.url, "acme", node.fingerprint())
-    mix.shell(project, "\n".join(organizations.replace_hexpm(target)))
+    mix.shell(project, "\n".join(recipes.replace_hexpm(target)))
     return mix
 
 
