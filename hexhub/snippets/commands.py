@@ -21,11 +21,8 @@ def mix_task(target: Target, task: str) -> str:
 
 
 def mix_repository(target: Target) -> str:
-    """The commands that add only this repository to mix."""
-    if target.private:
-        return recipes.add_organization(target, target.repository, target.read_key)
-    steps = [*recipes.replace_hexpm(target), *recipes.authenticate_hexpm(target, target.read_key)]
-    return " &&\n".join(steps)
+    """The command that adds only this organization to mix."""
+    return recipes.add_organization(target, target.repository, target.read_key)
 
 
 def mix_upstream(target: Target) -> str:

@@ -49,10 +49,13 @@ def rebar3_plugin(_target: Target) -> str:
 
 def rebar3_repository(target: Target) -> str:
     """The entry of a project that lists its repositories itself. A second `hex` term is ignored."""
-    fields = {"name": target.repository, "api_url": f"{target.url}/api"}
-    if target.private:
-        fields |= {"api_repository": target.repository, "repo_url": target.repository_url}
-    fields["repo_public_key"] = target.public_key.strip()
+    fields = {
+        "name": target.repository,
+        "api_url": f"{target.url}/api",
+        "api_repository": target.repository,
+        "repo_url": f"{target.url}/repos/{target.repository}",
+        "repo_public_key": target.public_key.strip(),
+    }
     entries = ",\n".join(f'  {name} => <<"{value}">>' for name, value in fields.items())
     return f"{{hex, [{{doc, edoc}}, {{repos, [#{{\n{entries}\n}}]}}]}}."
 

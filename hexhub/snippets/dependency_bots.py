@@ -27,12 +27,6 @@ class _Repository:
     public_key: str
 
 
-def _hexpm_organizations(target: Target) -> list[str]:
-    """The names that a dependency can have in `organization:`."""
-    mirrored = [vendor.name for vendor in target.vendors if vendor.is_organization]
-    return [*target.organizations, *mirrored]
-
-
 def _hub_repositories(target: Target) -> list[_Repository]:
     """The repositories that the hub signs. Mix derives `organization:` URLs from `hexpm`."""
     urls = {name: f"{target.url}/repos/{name}" for name in target.organizations}
@@ -64,7 +58,7 @@ def _renovate_rule(url: str, names: list[str]) -> str:
 def renovate(target: Target) -> str:
     """The project's Renovate configuration, which looks up versions. The last matching rule wins."""
     # Renovate names a dependency with `organization:` NAME:ORG, and appends /repos/ORG itself.
-    suffixes = [f"/:{name}$/" for name in _hexpm_organizations(target)]
+    suffixes = [f"/:{name}$/" for name in target.hexpm_organizations]
     rules = [_renovate_rule(f"{target.url}/repo", [] if replaces_hexpm(target) else suffixes)]
     # Renovate does not parse `repo:`, and queries only one registry for each package.
     rules += [
@@ -95,7 +89,7 @@ def renovate_self_hosted(target: Target) -> str:
         read_key, auth_key = _READ_KEY, '<<"${key}">>'
         secrets = "\n  secrets: { HUB_KEY: key },"
     # These entries inherit the URL of `hexpm`, so they would otherwise send the key to hex.pm.
-    if replaces_hexpm(target) and (names := _hexpm_organizations(target)):
+    if replaces_hexpm(target) and (names := target.hexpm_organizations):
         organization = _ORGANIZATION_ENTRY
         entries += [f'organization("{name}")' for name in names]
     listed = "".join(f"  {entry},\n" for entry in entries)

@@ -45,19 +45,17 @@ def mix(target: Target) -> Recipe:
     private = [add_organization(target, name, KEY) for name in target.organizations]
     private += [add_vendor(target, each.name, each.fingerprint, KEY) for each in target.vendors]
     undo = [f"mix hex.repo remove {name}" for name in names]
-    public, reset, authorize = [], [], []
+    public, sign_out, drop_mirrors, authorize = [], [], [], []
     if replaces_hexpm(target):
         public = replace_hexpm(target)
         private = [*authenticate_hexpm(target, KEY), *private]
         # Hex sends stored credentials to whichever server is `hexpm`, and a mirror overrides that.
-        mirrors = ("mirror_url", "trusted_mirror_url")
-        reset = [SIGN_OUT, *(f"mix hex.config {each} --delete" for each in mirrors)]
+        sign_out = [SIGN_OUT]
+        drop_mirrors = [f"mix hex.config {kind}mirror_url --delete" for kind in ("", "trusted_")]
         undo = [SIGN_OUT, *undo, "mix hex.repo remove hexpm", "mix hex.config api_url --delete"]
         # For `organization:`. Not on a laptop, because Hex 2.6 keeps this for only 25 minutes.
-        mirrored = [vendor.name for vendor in target.vendors if vendor.is_organization]
         authorize = [
-            f"mix hex.organization auth {name} --key {KEY}"
-            for name in (*target.organizations, *mirrored)
+            f"mix hex.organization auth {name} --key {KEY}" for name in target.hexpm_organizations
         ]
     fetch = [*_git_settings(target, "mix.lock"), "mix deps.get"]
     if target.has_sources:
@@ -66,9 +64,9 @@ def mix(target: Target) -> Recipe:
     temporary = ['export HEX_HOME="$(mktemp -d)"', *with_key, *fetch, 'rm -r "$HEX_HOME"']
     key = [f"HUB_KEY={target.read_key}"] if private else []
     return Recipe(
-        laptop=[*key, install_hex, *reset, *public, *private, install_rebar3],
+        laptop=[*key, install_hex, *sign_out, *drop_mirrors, *public, *private, install_rebar3],
         undo=undo,
-        job=[install_hex, install_rebar3, *with_key],
+        job=[install_hex, install_rebar3, *drop_mirrors, *with_key],
         # Without the URLs, a later step would request private names from hex.pm.
         image=[install_hex, install_rebar3, *public],
         fetch=fetch,
@@ -143,8 +141,8 @@ def rebar3(target: Target) -> Recipe:
     return Recipe(
         laptop=[*checks, "umask 077", *create, _rebar3_script(target, f'<<"{target.read_key}">>')],
         undo=[f"grep -q '^{REBAR3_MARKER}' {REBAR3_SCRIPT}", f"rm {REBAR3_SCRIPT}"],
-        job=[*create, from_environment],
-        image=[*create, from_environment],
+        job=[*checks, *create, from_environment],
+        image=[*checks, *create, from_environment],
         fetch=fetch,
         image_fetch=fetch,
     )
@@ -238,4 +236,4 @@ def _git_credentials(target: Target, file: str, key: str) -> str:
 
 
 def _refuse_if(condition: str, message: str) -> str:
-    return f"if {condition}; then\n  echo '{message}'; exit 1\nfi"
+    return f"if {condition}; then \\\n  echo '{message}'; exit 1; fi"

@@ -52,6 +52,11 @@ class Target:
         return (self.repository, *self.other_organizations) if self.private else ()
 
     @property
+    def hexpm_organizations(self) -> tuple[str, ...]:
+        """The names that a dependency can have in `organization:`."""
+        return (*self.organizations, *(each.name for each in self.vendors if each.is_organization))
+
+    @property
     def private(self) -> bool:
         """Whether the target is an organization's repository rather than the public one."""
         return self.repository != PUBLIC
@@ -60,8 +65,3 @@ class Target:
     def needs_key(self) -> bool:
         """Whether fetching requires an API key."""
         return self.private or not self.anonymous_read
-
-    @property
-    def repository_url(self) -> str:
-        """The base URL from which clients fetch the repository's registry and tarballs."""
-        return f"{self.url}/repos/{self.repository}" if self.private else f"{self.url}/repo"

@@ -3,6 +3,7 @@
 Each runs unchanged in an empty home directory, without Hex. A proxy refuses every other host.
 """
 
+import os
 import re
 import shutil
 from contextlib import ExitStack, contextmanager
@@ -111,7 +112,9 @@ class Lab:
         toml = f'name = "shop"\nversion = "1.0.0"\n[dependencies]\n{gleam}\n'
         (project / "gleam.toml").write_text(toml)
         path = f"{self.hex.home / 'bin'}:{rebar3.path_with(self.version)}"
-        variables = self.outside.environment | {"PATH": path}
+        temporary = self.folder / name / "tmp"  # an image's layer includes it
+        temporary.mkdir()
+        variables = self.outside.environment | {"PATH": path, "TMPDIR": str(temporary)}
         machine = Machine(self.folder / name / "home", project, variables)
         if machine.verifies_build_lists():
             (machine.home / "builds.pem").write_bytes(self.builds.public_key)
@@ -196,8 +199,10 @@ def test_a_laptop_that_was_configured_before(tmp_path, version):
             ("hex.config", '#{<<"hexpm">> => #{repo_key => <<"for hex.pm">>}}.\n', "Remove the"),
         ):
             (configuration / name).write_text(text)
-            refused = laptop.try_run(erlang)
-            assert (refused.code, advice in refused.text) == (1, True)
+            in_image, _ = setup_page.docker_steps(lab.block("rebar3, Docker"), os.devnull)
+            for setup in (erlang, lab.block("rebar3, CI: Run"), in_image):
+                refused = laptop.try_run(setup)
+                assert (refused.code, advice in refused.text) == (1, True)
             assert [file.read_text() for file in configuration.iterdir()] == [text]
             (configuration / name).unlink()
 
@@ -331,6 +336,9 @@ def test_a_ci_job_fetches_everything(with_sources, tool):
     job = checkout(lab, f"ci-{tool}")
     if tool == "mix":
         replace_in(job.directory / "mix.exs", 'repo: "zeta"', 'organization: "zeta"')
+        (job.home / ".hex").mkdir(exist_ok=True)  # as restored from a CI cache
+        mirror = '{trusted_mirror_url, <<"https://mirror.example.com">>}.\n'
+        (job.home / ".hex/hex.config").write_text(mirror)
 
     job.run(f"export HUB_KEY={lab.key}\n{lab.block(f'{tool}, CI: Run at the start')}")
 

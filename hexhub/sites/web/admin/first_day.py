@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from urllib.parse import urlsplit
 
+from cluster.discovery import is_loopback
 from hexhub.domain.operations import backups
-from hexhub.formats import ip_addresses
 from hexhub.http.call import Call
 from hexhub.schema import Organization, User
 
@@ -13,13 +13,11 @@ from hexhub.schema import Organization, User
 def remaining_steps(call: Call) -> set[str]:
     """Name the steps that the hub's settings and data show to be incomplete."""
     hub, schedule = call.hub, call.hub.backups
-    host = urlsplit(hub.url).hostname or ""
-    address = ip_addresses.parse(host)
     with hub.store.view() as view:
         outcomes = backups.outcomes(view).values()  # another member may run the backups
         has_backup = any(each.error is None for each in outcomes)
         incomplete = {
-            "url": address.is_loopback if address else host == "localhost",
+            "url": is_loopback(urlsplit(hub.url).hostname or ""),
             "proxy": "X-Forwarded-For" in call.request.headers and not hub.limits.proxies,
             "backup_dir": schedule is None and not outcomes,
             "passphrase": schedule is not None and not schedule.passphrase,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cache
 
 from markupsafe import Markup
 
@@ -55,16 +56,19 @@ def fill(call: Call, page: Page, *, allow_public: bool) -> FilledPage:
         # These snippets have no variant for the public repository.
         return organization if block.name.startswith("organization-") else selected
 
+    @cache
+    def target(name: str) -> snippets.Target:
+        others = setup.other_organizations(call, name) if name != PUBLIC else []
+        return setup_snippets.target_of(call.hub, name, others)
+
     parts = [
-        _step(call, part, repository(part)) if isinstance(part, SnippetBlock) else part
+        _step(part, target(repository(part))) if isinstance(part, SnippetBlock) else part
         for part in page.parts
     ]
     return FilledPage(parts, selected)
 
 
-def _step(call: Call, block: SnippetBlock, repository: str) -> Step:
-    others = setup.other_organizations(call, repository) if repository != PUBLIC else []
-    target = setup_snippets.target_of(call.hub, repository, others)
+def _step(block: SnippetBlock, target: snippets.Target) -> Step:
     if block.name in MIRROR and not target.has_upstream:
         return Step(block.heading, "", NO_UPSTREAM)
     if block.name in TRANSPARENT_MIRROR and not target.anonymous_mirror:
