@@ -42,7 +42,9 @@ class NotReadyHandler:
             return Response(status=200, headers={"Cache-Control": "no-store"})
         if path in ("/cluster", "/api/cluster/status"):
             # Like `storage.behind`, the number of missing objects is 1 while it is unknown.
-            value: object = cluster_members.state(self._node, FORMING, 1, insider=self._insider)
+            value = cluster_members.state(self._node, FORMING, 1, insider=self._insider)
+            # Callers that wait for a quorum send a command next, which this server cannot run.
+            value["quorum"] = False
         else:
             message = "this node is not part of a cluster yet; retry or use another node"
             if self._insider and path == "/cluster/join":

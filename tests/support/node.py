@@ -180,7 +180,7 @@ class RunningNode:
         return "CLUSTERING_ENABLED" in self.environment or self.has_tables()
 
     def has_tables(self) -> bool:
-        """Whether its hub has replaced the startup server, which already reports a quorum."""
+        """Whether its hub has replaced the startup server, which reported a quorum before 0.5.0."""
         try:
             return b"not part of a cluster yet" not in self.request("GET", "/public_key").body
         except (OSError, http.client.HTTPException):

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from pathlib import Path
 from typing import Any
 
 import pytest
 from aiohttp import ClientSession
+from aiohttp.test_utils import make_mocked_request
 from aiohttp.web import Server, ServerRunner, TCPSite
 
 from cluster import Node, NodeSettings
 from hexhub.node import serving
+from hexhub.node.app import wait_until_formed
 from hexhub.node.not_ready import NotReadyHandler
 from hexhub.schema import schema
 from tests.support.polling import eventually
@@ -54,6 +57,18 @@ async def test_everything_else_may_be_tried_again(tmp_path: Path, method: str, p
     status, retry_after, body = await _ask(tmp_path, method, path)
     assert (status, retry_after) == (503, "2")
     assert "not part of a cluster yet" in body["message"]
+
+
+@pytest.mark.parametrize("path", ["/cluster", "/api/cluster/status"])
+async def test_the_status_has_no_quorum_until_the_hub_accepts_commands(tmp_path, path):
+    node = await Node.open(NodeSettings(name="n", directory=tmp_path), schema)
+    try:
+        await wait_until_formed(node)
+        assert node.status().quorum
+        response = await NotReadyHandler(node, insider=True)(make_mocked_request("GET", path))
+    finally:
+        await node.close()
+    assert (response.status, json.loads(response.body)["quorum"]) == (503, False)
 
 
 async def test_a_node_that_waits_for_others_says_how_many_and_how_to_begin_without(
