@@ -45,14 +45,15 @@ def mix(target: Target) -> Recipe:
     private = [add_organization(target, name, KEY) for name in target.organizations]
     private += [add_vendor(target, each.name, each.fingerprint, KEY) for each in target.vendors]
     undo = [f"mix hex.repo remove {name}" for name in names]
-    public, sign_out, drop_mirrors, authorize = [], [], [], []
+    public, reset, authorize = [], [], []
     if replaces_hexpm(target):
         public = replace_hexpm(target)
         private = [*authenticate_hexpm(target, KEY), *private]
         # Hex sends stored credentials to whichever server is `hexpm`, and a mirror overrides that.
-        sign_out = [SIGN_OUT]
-        drop_mirrors = [f"mix hex.config {kind}mirror_url --delete" for kind in ("", "trusted_")]
-        undo = [SIGN_OUT, *undo, "mix hex.repo remove hexpm", "mix hex.config api_url --delete"]
+        sign_out = [SIGN_OUT, "mix hex.config api_key --delete"]
+        mirrors = [f"mix hex.config {kind}mirror_url --delete" for kind in ("", "trusted_")]
+        reset = [*sign_out, *mirrors]
+        undo = [*sign_out, *undo, "mix hex.repo remove hexpm", "mix hex.config api_url --delete"]
         # For `organization:`. Not on a laptop, because Hex 2.6 keeps this for only 25 minutes.
         authorize = [
             f"mix hex.organization auth {name} --key {KEY}" for name in target.hexpm_organizations
@@ -64,9 +65,9 @@ def mix(target: Target) -> Recipe:
     temporary = ['export HEX_HOME="$(mktemp -d)"', *with_key, *fetch, 'rm -r "$HEX_HOME"']
     key = [f"HUB_KEY={target.read_key}"] if private else []
     return Recipe(
-        laptop=[*key, install_hex, *sign_out, *drop_mirrors, *public, *private, install_rebar3],
+        laptop=[*key, install_hex, *reset, *public, *private, install_rebar3],
         undo=undo,
-        job=[install_hex, install_rebar3, *drop_mirrors, *with_key],
+        job=[install_hex, install_rebar3, *reset, *with_key],
         # Without the URLs, a later step would request private names from hex.pm.
         image=[install_hex, install_rebar3, *public],
         fetch=fetch,

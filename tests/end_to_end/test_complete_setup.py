@@ -178,6 +178,7 @@ def test_a_laptop_builds_with_mix_and_rebar3(tmp_path, version, anonymous_read):
             assert "_blocked" in refused.text
             assert "blocked" not in fetched(laptop, tool)
 
+        laptop.run(f"mix hex.config api_key {lab.key}")
         laptop.run("\n".join(lab.block(f"{tool}, Laptop, Undo") for tool in tools))
         assert files_with_credentials(lab, laptop) == []
         assert lab.node.url not in laptop.run("mix hex.repo list; mix hex.config")
@@ -209,6 +210,8 @@ def test_a_laptop_that_was_configured_before(tmp_path, version):
         # A transparent mirror, a hex.pm organization, and a project that lists a repository itself.
         laptop.run(f"{mix}\nmix hex.config mirror_url {url}")
         laptop.run("mix hex.config trusted_mirror_url https://mirror.example.com")
+        assert "BAD   Hex sends the hub's credentials" in laptop.try_run(lab.doctor()).text
+        laptop.run("mix hex.config api_key 'for hex.pm'")
         entry = '\'$repos\',#{<<"hexpm:old">> => #{auth_key => <<"for hex.pm">>},'
         stored = laptop.home / ".hex/hex.config"
         stored.write_text(re.sub(r"'\$repos',\s*#\{", lambda _: entry, stored.read_text()))
@@ -337,12 +340,17 @@ def test_a_ci_job_fetches_everything(with_sources, tool):
     if tool == "mix":
         replace_in(job.directory / "mix.exs", 'repo: "zeta"', 'organization: "zeta"')
         (job.home / ".hex").mkdir(exist_ok=True)  # as restored from a CI cache
-        mirror = '{trusted_mirror_url, <<"https://mirror.example.com">>}.\n'
-        (job.home / ".hex/hex.config").write_text(mirror)
+        (job.home / ".hex/hex.config").write_text(
+            '{trusted_mirror_url, <<"https://mirror.example.com">>}.\n'
+            '{api_key, <<"for hex.pm">>}.\n'
+            '{\'$repos\', #{<<"hexpm:old">> => #{auth_key => <<"for hex.pm">>}}}.\n'
+        )
 
     job.run(f"export HUB_KEY={lab.key}\n{lab.block(f'{tool}, CI: Run at the start')}")
 
     assert_builds(job, tool)
+    if tool == "mix":
+        assert "for hex.pm" not in (job.home / ".hex/hex.config").read_text()
 
 
 def test_allowed_sources_leave_the_git_configuration_unchanged(with_sources):
