@@ -15,6 +15,7 @@ import socket
 import ssl
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +28,7 @@ from aiohttp import (
     TCPConnector,
 )
 from aiohttp.abc import AbstractResolver, ResolveResult
+from aiohttp.client_proto import ResponseHandler
 from aiohttp.resolver import ThreadedResolver
 from cachetools import LRUCache
 from yarl import URL
@@ -136,6 +138,25 @@ def redirect_target(url: URL, location: str) -> URL:
 def is_ip_literal(host: str) -> bool:
     """Whether a host is an IP address in any notation, such as `127.1`."""
     return ":" in host or host.rpartition(".")[2][:1] in tuple("0123456789")
+
+
+class _DrainingHandler(ResponseHandler):
+    """Parses the chunks that aiohttp holds back for a slow reader, before it handles a close.
+
+    TLS reports a close even while reading is paused, and aiohttp would discard those chunks.
+    """
+
+    _is_draining = False
+
+    def pause_reading(self) -> None:
+        if not self._is_draining:
+            super().pause_reading()
+
+    def connection_lost(self, exc: BaseException | None) -> None:
+        self._is_draining = True
+        if self._reading_paused:
+            self.resume_reading()
+        super().connection_lost(exc)
 
 
 class Client:
@@ -262,8 +283,11 @@ class Client:
         if proxied not in self._sessions:
             guarded = self._allowed is not None and not proxied
             resolver = FilteringResolver(self._allowed) if self._allowed and guarded else None
+            connector = TCPConnector(limit=self._at_once, resolver=resolver)
+            loop = asyncio.get_running_loop()
+            connector._factory = partial(_DrainingHandler, loop=loop)  # type: ignore[assignment]
             self._sessions[proxied] = ClientSession(
-                connector=TCPConnector(limit=self._at_once, resolver=resolver),
+                connector=connector,
                 cookie_jar=DummyCookieJar(),
                 auto_decompress=False,
                 timeout=ClientTimeout(total=self._time_s, sock_connect=CONNECT_S),

@@ -60,6 +60,7 @@ def serve(
     import uvloop
 
     from hexhub.node import serving
+    from hexhub.node.event_loop import EventLoop
     from hexhub.telemetry import logs
 
     gc.freeze()  # modules live until the process exits
@@ -68,7 +69,9 @@ def serve(
     file = logs.open_file(config.log_file, config.log_file_max)
     log = logs.configure(config.log_format, config.log_level, file)
     try:
-        uvloop.run(serving.serve(config, log, partial(_read_config, options)))
+        uvloop.run(
+            serving.serve(config, log, partial(_read_config, options)), loop_factory=EventLoop
+        )
     except CannotStart as error:
         if logs.is_pretty(config.log_format, file):
             raise
