@@ -128,10 +128,14 @@ def rebar3(target: Target) -> Recipe:
     create = [f"mkdir -p {REBAR3_DIRECTORY}", f"touch {REBAR3_DIRECTORY}/rebar.config"]
     from_environment = _rebar3_script(target, 'list_to_binary(os:getenv("HUB_KEY", ""))')
     credentials = f"{REBAR3_DIRECTORY}/hex.config"
+    # The hub would receive hex.pm's credentials, and an older key would override the setup's.
+    names = [*target.organizations, *(vendor.name for vendor in target.vendors)]
+    entries = "|".join(['"hexpm', "oauth", *(f'"{name}"' for name in names)])
     checks = [
         _refuse_if(
-            f"grep -qsE '\"hexpm|oauth' {credentials}",
-            f"Remove the hexpm and OAuth entries from {credentials}, or the hub receives them.",
+            f"grep -qsE '{entries}' {credentials}",
+            f"Remove the entries for {', '.join([*names, PUBLIC])} and OAuth from {credentials}, "
+            "and run this again. They override this setup.",
         ),
         _refuse_if(
             f"test -e {REBAR3_SCRIPT} && ! grep -q '^{REBAR3_MARKER}' {REBAR3_SCRIPT}",
@@ -169,7 +173,8 @@ def _rebar3_script(target: Target, key: str) -> str:
     for vendor in target.vendors:
         url = f"{target.url}/upstreams/{vendor.name}"
         entries.append(entry(vendor.name, url, with_key, _public_key(vendor.public_key)))
-    # Last, because rebar3 takes a package from the first repository that has its name.
+    # Last, because rebar3 takes a package from the first repository that has its name, and anyone
+    # can publish a vendor's name on hex.pm.
     public_access = [] if target.anonymous_read else [with_key]
     entries.append(entry(PUBLIC, f"{target.url}/repo", *public_access))
     lines = [

@@ -166,7 +166,7 @@ def test_a_laptop_builds_with_mix_and_rebar3(tmp_path, version, anonymous_read):
         assert [fetched(laptop, tool) for tool in tools] == [ORIGINS, ORIGINS]
         assert list(laptop.home.glob(".mix/archives/hex-9.9.9*"))
         assert list(laptop.home.glob(".mix/**/rebar3"))
-        assert "ok    rebar3 is configured" in laptop.run(lab.doctor())
+        assert "ok    rebar3's key for zeta can fetch" in laptop.run(lab.doctor())
 
         # Later commands run in a new shell.
         clear_caches(laptop)
@@ -198,6 +198,7 @@ def test_a_laptop_that_was_configured_before(tmp_path, version):
         for name, text, advice in (
             ("rebar.config.script", "CONFIG.\n", "Rename your"),
             ("hex.config", '#{<<"hexpm">> => #{repo_key => <<"for hex.pm">>}}.\n', "Remove the"),
+            ("hex.config", '#{<<"zeta">> => #{repo_key => <<"from 0.4.0">>}}.\n', "Remove the"),
         ):
             (configuration / name).write_text(text)
             in_image, _ = setup_page.docker_steps(lab.block("rebar3, Docker"), os.devnull)
@@ -244,6 +245,9 @@ def test_a_laptop_that_was_configured_before(tmp_path, version):
         setups = [lab.block(f"{tool}, Laptop: Run once") for tool in BUILD]
         laptop.run("\n".join([*setups, *BUILD.values()]))
         assert [fetched(laptop, tool) for tool in BUILD] == [ORIGINS, ORIGINS]
+
+        replace_in(configuration / "rebar.config.script", lab.key, "revoked")
+        assert "BAD   rebar3's key for acme cannot fetch" in laptop.try_run(lab.doctor()).text
 
 
 @pytest.mark.parametrize("version", ["oldest", "current"])

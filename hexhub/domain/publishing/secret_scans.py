@@ -109,7 +109,7 @@ def blocked_message(found: Sequence[SecretFinding]) -> str:
     if keys:
         return (
             f"looks like secrets: {summarize(keys)}. Remove the key from the package and revoke it. "
-            "rebar3 reads keys from ~/.config/rebar3/hex.config, which is not published."
+            "The rebar3 setup at /setup stores the key outside the project."
         )
     line = EXEMPT.format(file=found[0].file.replace('"', ""))
     return (
