@@ -65,8 +65,11 @@ def _connection(
         key = text_file.decode(key_file.read(KEY_SIZE_MAX)) if key_file else None
     except Malformed as error:
         raise Failed(f"--key-file: {error}", 2) from None
+    pem = read_text(public_key) if public_key else None
+    if pem is not None and not pem.strip():
+        raise Failed(f"--public-key: {public_key} is empty. Download the key again", 2)
     return {
-        "public_key": read_text(public_key) if public_key else None,
+        "public_key": pem,
         "fingerprint": fingerprint,
         "key": key,
         "packages": list(packages) or None,

@@ -19,7 +19,10 @@ def retry_after_header(agent: str, seconds: int) -> dict[str, str]:
     """Return the `Retry-After` header of a 503, or none if an Erlang client should not retry.
 
     From OTP 28.4, its HTTP client waits for any value, and then reports only its own timeout.
+    Earlier versions repeat a request without a limit, so the install script retries by itself.
     """
+    if agent.endswith("(HexHub installer)"):
+        return {}
     if seconds > AUTO_RETRY_MAX_S and _ERLANG_CLIENT.match(agent):
         return {}
     return {"Retry-After": str(seconds)}

@@ -36,10 +36,11 @@ TOOLS = {"esbuild": "Esbuild", "tailwind": "Tailwind", "dart_sass": "DartSass", 
 LINUX = ("linux-x64", "linux-arm64")
 
 
-def nif_package(origin, name):
+def nif_package(origin, name, variants=("",)):
     """Compiling it fails unless an archive is in its library's cache."""
     checksum_file, cache, pattern = NIFS[name]
     archives = [pattern.format(*PLATFORMS[each]) for each in LINUX]
+    archives = [each.replace(".so.", f"{variant}.so.") for variant in variants for each in archives]
     origin.files |= {f"/acme/{name}/releases/download/v1.0.0/{a}": a.encode() for a in archives}
     sums = ",".join(f'"{a}" => "sha256:{hashlib.sha256(a.encode()).hexdigest()}"' for a in archives)
     load = f'[_] = File.ls!(:filename.basedir(:user_cache, "{cache}"))'
@@ -203,3 +204,30 @@ def test_project_builds_with_every_origin_stopped_and_behind_an_air_gap(tmp_path
         inside.command("apply", "-f", str(tmp_path / "hub.yaml"))
         inside.command("mirror", "import", str(tmp_path / "mirror.tar"))
         build(tmp_path / "gap", project, inside.url, key)
+
+
+@pytest.mark.parametrize("version", ["oldest", "current"])
+def test_the_install_script_reports_an_unavailable_file_and_installs_the_others(tmp_path, version):
+    programs.require("curl")
+    hexpm, key = Registry("hexpm"), tmp_path / "hexpm.pem"
+    key.write_bytes(PEM)
+    with ExitStack() as stack:
+        origin = stack.enter_context(Origin(tmp_path / "origin").serve())
+        hexpm.add(nif_package(origin, "rusty", variants=("--cuda", "")))
+        for path in origin.files:
+            if "--cuda" in path:
+                origin.statuses[path] = 503
+        node = RunningNode(tmp_path, mirroring(stack.enter_context(hexpm.build().serve()), key))
+        stack.callback(node.stop)
+        node.command("mirror", "source", "add", f"{origin.url}/acme")
+        script = f"""
+            mix hex.repo set hexpm --url {node.url} --public-key {key}
+            mix deps.get
+            if ({render("sources-install", Target(node.url, "hexpm"))}) 2> errors; then exit 1; fi
+            mix compile
+        """
+        project = write_project(tmp_path, "shop", "1.0.0", '[{:rusty, "~> 1.0"}]')
+
+        Mix(tmp_path / "home", hex_clients.require(version).environment).shell(project, script)
+
+        assert "1 of 2 downloads failed" in (project / "errors").read_text()

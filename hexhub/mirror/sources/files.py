@@ -93,6 +93,8 @@ class SourceFiles:
         """Store a file. An `exported` checksum must match too, but cannot replace a pin."""
         try:
             async with self._spool.take(chunks, SIZE_MAX) as spooled:
+                if spooled.size == 0 and signed is None and exported is None:
+                    raise BadUpstreamResponse(f"{url.location} is empty, and was not pinned")
                 if signed not in (None, spooled.checksum):
                     raise BadUpstreamResponse(f"{url.location} differs from its package's checksum")
                 if exported not in (None, spooled.checksum):

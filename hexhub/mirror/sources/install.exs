@@ -8,7 +8,8 @@
 
 defmodule HexHub.Install do
   @hub "HUB_URL"
-  @attempts 15
+  @attempts_while_fetching 15
+  @attempts 4
   @tools [esbuild: Esbuild, tailwind: Tailwind, dart_sass: DartSass, bun: Bun]
 
   def main do
@@ -42,9 +43,11 @@ defmodule HexHub.Install do
           listed = String.split(get!("platforms/#{platform()}/nifs/#{name}/#{version}"))
           if listed == [], do: IO.puts("#{app}: no precompiled NIF for #{platform()}")
 
-          for [library, file] <- Enum.chunk_every(listed, 2) do
-            install_nif(library, Path.basename(file), "nifs/#{name}/#{version}", checksums)
-          end
+          # A package can list a variant that its origin lacks.
+          Enum.flat_map(Enum.chunk_every(listed, 2), fn [library, file] ->
+            prefix = "nifs/#{name}/#{version}"
+            attempt(app, fn -> [install_nif(library, Path.basename(file), prefix, checksums)] end)
+          end)
         end)
 
       _ ->
@@ -180,9 +183,10 @@ defmodule HexHub.Install do
         body
 
       {:ok, {{_, status, _}, _, body}} ->
-        if status == 503 and body =~ "still being fetched" and attempt < @attempts,
-          do: get!(path, attempt + 1),
-          else: raise("status #{status}: #{String.trim(body)}")
+        limit = if body =~ "still being fetched", do: @attempts_while_fetching, else: @attempts
+        if status != 503 or attempt >= limit, do: raise("status #{status}: #{String.trim(body)}")
+        Process.sleep(2000)
+        get!(path, attempt + 1)
 
       {:error, reason} ->
         raise "#{@hub} cannot be reached: #{inspect(reason)}"

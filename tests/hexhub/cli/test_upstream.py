@@ -213,3 +213,10 @@ async def test_hub_yaml_manages_an_upstream_and_never_sends_its_key_to_a_new_url
     file.write_text(exported)
     await apply(REPOSITORY_OBAN_KEY=LICENSE)
     assert (await world.fetch()).body == PRO
+
+
+async def test_set_rejects_an_empty_public_key_file(world):
+    await world.add()
+    (empty := world.folder / "empty.pem").touch()
+    output = await world.node("upstream", "set", "oban", "--public-key", str(empty))
+    assert (output.code, "is empty" in output.err) == (2, True), output

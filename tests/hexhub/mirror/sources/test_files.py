@@ -145,3 +145,11 @@ async def test_source_needs_upgraded_members_and_is_managed_in_hub_yaml(world, m
     monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.4.0", 99)
     refused = await world.node("mirror", "source", "add", f"{world.origin.url}/other")
     assert "until every cluster member runs" in refused.err
+
+
+async def test_an_empty_response_is_not_pinned(world):
+    world.origin.files["/acme/tool"] = b""
+    assert (await world.get("acme/tool")).status == 502
+    world.origin.files["/acme/tool"] = b"tool"
+    world.wait()
+    assert (await world.get("acme/tool")).body == b"tool"
