@@ -16,7 +16,7 @@ from aiohttp.web import Response, StreamResponse
 from cluster import ClusterError
 from hexhub.derived import invalidation, table_scans
 from hexhub.domain.accounts import permissions
-from hexhub.domain.operations.sources import NotAllowed
+from hexhub.domain.operations.sources import NotAllowed, require_allowed
 from hexhub.errors import (
     BadRequest,
     Forbidden,
@@ -45,6 +45,8 @@ READER = Access("who may read the mirror")
 ANYONE = Access("anyone")
 
 LIST_REFS, UPLOAD_PACK = "/info/refs", "/git-upload-pack"
+LFS = ".git/info/lfs/"
+CATCH_UP_S = 1.0
 LOCKED_REPOSITORIES_MAX = 50
 CACHED_FOR_S = 3600
 """The handler runs at least this often for a file that is in use, and records that use."""
@@ -99,6 +101,8 @@ def _parse(location: str) -> OutboundUrl:
 async def download(call: Call) -> StreamResponse:
     """Serve a file, or list the refs of a Git repository."""
     location = call.path["location"]
+    if LFS in location:
+        return _redirect_lfs(call, location)
     if location.endswith(LIST_REFS):
         return await _list_refs(call, _parse(location.removesuffix(LIST_REFS)))
     return await _serve_file(call, _parse(location))
@@ -153,15 +157,31 @@ async def _list_refs(call: Call, url: OutboundUrl) -> StreamResponse:
 async def upload_pack(call: Call) -> StreamResponse:
     """Send the objects of a Git repository."""
     location, repositories = call.path["location"], call.hub.sources.repositories
+    if LFS in location:
+        return _redirect_lfs(call, location)
     if not location.endswith(UPLOAD_PACK):
         raise Forbidden("This mirror is read-only.")
     url = _parse(location.removesuffix(UPLOAD_PACK))
+    # The node that revalidated the refs may be ahead of this one.
     if repositories.cached(url) is None:
-        await call.hub.store.barrier()  # the ref list may come from a node that is ahead
+        await call.hub.store.barrier()
+    else:
+        with suppress(ClusterError, TimeoutError):  # a stored repository needs no quorum
+            async with asyncio.timeout(CATCH_UP_S):
+                await call.hub.store.barrier()
     if (row := repositories.cached(url)) is None:
         raise NotFound("The repository is not cached.")
     body = await bodies.read_file(call, git_protocol.REQUEST_SIZE_MAX)
     return _git_response(call, await repositories.open(row), UPLOAD_PACK, body)
+
+
+def _redirect_lfs(call: Call, location: str) -> Response:
+    """git-lfs derives its URL from the rewritten one, but the hub stores no LFS objects."""
+    with call.hub.store.view() as view:
+        url = require_allowed(view, _parse(location))
+    query = call.request.rel_url.raw_query_string
+    target = f"{url.url}?{query}" if query else url.url
+    return Response(status=307, headers={"Location": target, "Cache-Control": "no-store"})
 
 
 def _git_response(call: Call, folder: Path, path: str, body: bytes) -> StreamResponse:

@@ -49,6 +49,10 @@ class Downloads(Generic[T]):
         task.add_done_callback(lambda done: done.cancelled() or done.exception())
         return task
 
+    def is_running(self, key: Hashable) -> bool:
+        """Whether `start` would return a download that began earlier."""
+        return key in self._running
+
     async def _run(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         try:
             try:

@@ -12,13 +12,12 @@ import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
-from cachetools import LRUCache
 
 from cluster import ClusterError
 from hexhub.derived import table_scans
@@ -40,7 +39,6 @@ if TYPE_CHECKING:
     from hexhub.storage import Storage
     from hexhub.storage.spool import Spool
 
-FRESH_FOR = timedelta(seconds=30)
 PACKS_MAX = 16
 CONCURRENCY = 4
 ATTEMPTS_MAX = 3
@@ -82,7 +80,6 @@ class SourceRepositories:
         self._settings = settings
         self._now = now
         self._slots = asyncio.Semaphore(CONCURRENCY)
-        self._checked_at: LRUCache[str, datetime] = LRUCache(10_000)
         self._changed: set[str] = set()
         """Locations whose running refresh has found new refs."""
         self.downloads = downloads.Downloads[SourceRepository](now)
@@ -95,21 +92,24 @@ class SourceRepositories:
             return view.get(SourceRepository, url.without_git().location)
 
     async def get(self, url: OutboundUrl) -> SourceRepository:
-        """Return a repository. A stored one is served as it is if its origin is slow or fails."""
+        """Return a repository with its origin's refs, or as stored if the origin is slow or fails.
+
+        Every call revalidates. Git takes an older ref for a force push, and `git pull --rebase`
+        then drops the commit that was just pushed.
+        """
         row = self.cached(url)
         if row is None:
             return await self.refresh(url)
-        checked_at = self._checked_at.get(row.location, row.fetched_at)
-        if not timedelta() <= self._now() - checked_at < FRESH_FOR:
-            self._checked_at[row.location] = self._now()
-        elif row.location not in self._changed:
-            return row
+        key = (row.location, None)
         with suppress(HubError, ClusterError):
             self._origins.require_online()
-            task = self.downloads.start((row.location, None), lambda: self._refresh(url, None))
-            await asyncio.wait([task], timeout=self._settings.effective.wait_s)
-            if task.done() or row.location in self._changed:
-                return await downloads.result_of(task)
+            # A refresh that is already running may have listed the refs before the caller's push.
+            for _ in range(2 if self.downloads.is_running(key) else 1):
+                task = self.downloads.start(key, lambda: self._refresh(url, None))
+                await asyncio.wait([task], timeout=self._settings.effective.wait_s)
+                if not task.done() and row.location not in self._changed:
+                    break
+                row = await downloads.result_of(task)
         return row
 
     async def refresh(self, url: OutboundUrl, commit: str | None = None) -> SourceRepository:
@@ -154,7 +154,6 @@ class SourceRepositories:
         async with asyncio.timeout(TIME_MAX_S), relay(self._origins, address, size_max) as remote:
             async with self.copies.staging() as staging:
                 listing = await git_fetch.list_refs(staging, remote)
-            self._checked_at[location] = self._now()
             if before is not None and before.listing == listing.digest and commit is None:
                 return before
             fetch = (
