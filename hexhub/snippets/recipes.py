@@ -18,6 +18,8 @@ SIGN_OUT = "mix hex.user deauth"
 REBAR3_DIRECTORY = "~/.config/rebar3"
 REBAR3_SCRIPT = f"{REBAR3_DIRECTORY}/rebar.config.script"
 REBAR3_MARKER = "%% HexHub setup"
+REBAR3_SIGN_IN = '"hexpm|oauth'
+"""Matches the credentials in hex.config that rebar3 sends to whichever server is `hexpm`."""
 GLEAM_KEY_FILE = "~/.hexhub-git-key"
 
 
@@ -130,7 +132,7 @@ def rebar3(target: Target) -> Recipe:
     credentials = f"{REBAR3_DIRECTORY}/hex.config"
     # The hub would receive hex.pm's credentials, and an older key would override the setup's.
     names = [*target.organizations, *(vendor.name for vendor in target.vendors)]
-    entries = "|".join(['"hexpm', "oauth", *(f'"{name}"' for name in names)])
+    entries = "|".join([REBAR3_SIGN_IN, *(f'"{name}"' for name in names)])
     checks = [
         _refuse_if(
             f"grep -qsE '{entries}' {credentials}",
@@ -142,10 +144,15 @@ def rebar3(target: Target) -> Recipe:
             f"Rename your {REBAR3_SCRIPT}, run this again, and merge the two.",
         ),
     ]
+    signed_out = _refuse_if(
+        f"grep -qsE '{REBAR3_SIGN_IN}' {credentials}",
+        f"Remove the entries for hexpm and OAuth from {credentials}, and run this again. "
+        "hex.pm would receive them.",
+    )
     fetch = [*_git_settings(target, "rebar.lock"), "rebar3 get-deps"]
     return Recipe(
         laptop=[*checks, "umask 077", *create, _rebar3_script(target, f'<<"{target.read_key}">>')],
-        undo=[f"grep -q '^{REBAR3_MARKER}' {REBAR3_SCRIPT}", f"rm {REBAR3_SCRIPT}"],
+        undo=[f"grep -q '^{REBAR3_MARKER}' {REBAR3_SCRIPT}", signed_out, f"rm {REBAR3_SCRIPT}"],
         job=[*checks, *create, from_environment],
         image=[*checks, *create, from_environment],
         fetch=fetch,

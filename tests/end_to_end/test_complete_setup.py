@@ -178,6 +178,11 @@ def test_a_laptop_builds_with_mix_and_rebar3(tmp_path, version, anonymous_read):
             assert "_blocked" in refused.text
             assert "blocked" not in fetched(laptop, tool)
 
+        sign_in = laptop.home / ".config/rebar3/hex.config"
+        sign_in.write_text('#{<<"$oauth">> => #{access_token => <<"for the hub">>}}.\n')
+        assert "hex.pm would receive" in laptop.try_run(lab.block("rebar3, Laptop, Undo")).text
+        assert (laptop.home / ".config/rebar3/rebar.config.script").exists()
+        sign_in.unlink()
         laptop.run(f"mix hex.config api_key {lab.key}")
         laptop.run("\n".join(lab.block(f"{tool}, Laptop, Undo") for tool in tools))
         assert files_with_credentials(lab, laptop) == []
