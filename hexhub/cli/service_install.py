@@ -41,6 +41,11 @@ def service() -> None:
     metavar="DIR",
     help="Schedule daily backups to this directory or S3 URL, with a generated passphrase.",
 )
+@click.option(
+    "--metrics",
+    type=click.Choice(["open", "token", "loopback"]),
+    help="Access to /metrics, as in HEXHUB_METRICS.",
+)
 @click.option("--no-start", is_flag=True, help="Do not start the service, as before a restore.")
 @as_json
 @click.pass_obj
@@ -49,6 +54,7 @@ def install(
     url: str | None,
     behind_proxy: str | None,
     backup_dir: str | None,
+    metrics: str | None,
     no_start: bool,
     as_json: bool,
 ) -> None:
@@ -59,7 +65,7 @@ def install(
     HEXHUB_BACKUP_DIR: it regenerates the unit and restarts the service. Requires root.
     """
     require_root(options, "installing the service")
-    given = {"url": url, "behind_proxy": behind_proxy, "backup_dir": backup_dir}
+    given = {"url": url, "behind_proxy": behind_proxy, "backup_dir": backup_dir, "metrics": metrics}
     settings = {name: text for name, text in given.items() if text}
     program = generated.find_program()
     _check_settings(settings)
