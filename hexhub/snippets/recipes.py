@@ -137,7 +137,7 @@ def rebar3(target: Target) -> Recipe:
         _refuse_if(
             f"grep -qsE '{entries}' {credentials}",
             f"Remove the entries for {', '.join([*names, PUBLIC])} and OAuth from {credentials}, "
-            "and run this again. They override this setup.",
+            "or delete the file, and run this again. They override this setup.",
         ),
         _refuse_if(
             f"test -e {REBAR3_SCRIPT} && ! grep -q '^{REBAR3_MARKER}' {REBAR3_SCRIPT}",
@@ -146,8 +146,8 @@ def rebar3(target: Target) -> Recipe:
     ]
     signed_out = _refuse_if(
         f"grep -qsE '{REBAR3_SIGN_IN}' {credentials}",
-        f"Remove the entries for hexpm and OAuth from {credentials}, and run this again. "
-        "hex.pm would receive them.",
+        f"Remove the entries for hexpm and OAuth from {credentials}, or delete the file, "
+        "and run this again. hex.pm would receive them.",
     )
     fetch = [*_git_settings(target, "rebar.lock"), "rebar3 get-deps"]
     return Recipe(
