@@ -43,10 +43,9 @@ class Recipe:
 def mix(target: Target) -> Recipe:
     """Return the steps for mix. They are the same for Hex 2.0 to 2.6."""
     install_hex, install_rebar3 = install_builds(target)
-    names = [*target.organizations, *(vendor.name for vendor in target.vendors)]
     private = [add_organization(target, name, KEY) for name in target.organizations]
     private += [add_vendor(target, each.name, each.fingerprint, KEY) for each in target.vendors]
-    undo = [f"mix hex.repo remove {name}" for name in names]
+    undo = [f"mix hex.repo remove {name}" for name in _private_names(target)]
     public, reset, authorize = [], [], []
     if replaces_hexpm(target):
         public = replace_hexpm(target)
@@ -75,6 +74,10 @@ def mix(target: Target) -> Recipe:
         fetch=fetch,
         image_fetch=temporary if private else fetch,
     )
+
+
+def _private_names(target: Target) -> list[str]:
+    return [*target.organizations, *(vendor.name for vendor in target.vendors)]
 
 
 def replaces_hexpm(target: Target) -> bool:
@@ -126,12 +129,12 @@ def install_downloads(target: Target) -> list[str]:
 
 
 def rebar3(target: Target) -> Recipe:
-    """Return the steps for rebar3, which all write one script beside its global configuration."""
+    """Return the steps for rebar3, which all write one script in its configuration directory."""
     create = [f"mkdir -p {REBAR3_DIRECTORY}", f"touch {REBAR3_DIRECTORY}/rebar.config"]
     from_environment = _rebar3_script(target, 'list_to_binary(os:getenv("HUB_KEY", ""))')
     credentials = f"{REBAR3_DIRECTORY}/hex.config"
     # The hub would receive hex.pm's credentials, and an older key would override the setup's.
-    names = [*target.organizations, *(vendor.name for vendor in target.vendors)]
+    names = _private_names(target)
     entries = "|".join([REBAR3_SIGN_IN, *(f'"{name}"' for name in names)])
     checks = [
         _refuse_if(
