@@ -68,12 +68,12 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
     from sources are exported as last fetched.
     """
     named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
-    sources = source_requests.exportable(options)
+    sources, evicted = source_requests.exportable(options)
     is_skipped = (named or sources) and is_public_disabled(options)
     sections = {PUBLIC: {"files": []} if is_skipped else _section(options)}
     sections |= {name: _section(options, name) for name in named}
     # Not in the manifest, because the name may be withheld.
-    omitted = [
+    omitted = evicted + [
         row
         for name, each in sections.items()
         for row in label_results(name, each.pop("omitted", []))
@@ -260,8 +260,12 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
                 _open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX)
             )
 
-            def read(name: str) -> Upload | None:
-                return _open_member(bundle, entries.get(name), FILE_SIZE_MAX)
+            def read(name: str) -> Upload | str:
+                """Return a member, or the reason why it cannot be imported."""
+                if name in entries and entries[name].size > FILE_SIZE_MAX:
+                    return f"it exceeds the limit of {FILE_SIZE_MAX >> 20} MiB"
+                data = _open_member(bundle, entries.get(name), FILE_SIZE_MAX)
+                return "missing from the export" if data is None else data
 
             for name, section in sections.items():
                 results += label_results(name, _import_section(options, name, section, read))
@@ -279,7 +283,7 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
 
 
 def _import_section(
-    options: Options, upstream: str, section: Section, read: Callable[[str], Upload | None]
+    options: Options, upstream: str, section: Section, read: Callable[[str], Upload | str]
 ) -> list[dict[str, Any]]:
     try:
         query = select_upstream(options, upstream)
@@ -301,9 +305,9 @@ def _import_section(
     return results + [_import_removal(options, query, *each) for each in section.removals]
 
 
-def _import_source(options: Options, row: dict[str, Any], data: Upload | None) -> dict[str, Any]:
-    if data is None:
-        return file_result(row["url"], "failed", "missing from the export")
+def _import_source(options: Options, row: dict[str, Any], data: Upload | str) -> dict[str, Any]:
+    if isinstance(data, str):
+        return file_result(row["url"], "failed", data)
     return _result_of(row["url"], lambda: source_requests.import_content(options, row, data))
 
 
@@ -386,12 +390,12 @@ def _import_file(
     options: Options,
     upstream: Mapping[str, str],
     row: dict[str, Any],
-    data: Upload | None,
+    data: Upload | str,
     superseded: bool,
 ) -> dict[str, Any]:
     path = row["path"]
-    if data is None:
-        return file_result(path, "failed", "missing from the export")
+    if isinstance(data, str):
+        return file_result(path, "failed", data)
     query = {**upstream, "path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
     if path == "versions":
         query["since"] = str(row["fetched_at"])

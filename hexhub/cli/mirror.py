@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
@@ -15,7 +15,7 @@ from typing import Any
 import click
 
 from hexhub.cli import node_files, source_requests, upstream as named_upstreams
-from hexhub.cli.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.failures import UPGRADE_ADVICE, AccessDenied, is_unknown_route
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.rules import LockFile, identify_releases, read_lock
@@ -146,7 +146,10 @@ def mirror_add(
             seen = {row["path"] for row in results}  # releases share registry entries
             results += [row for row in found if row["path"] not in seen]
     if with_sources:
-        results += _fetch_from_sources(options, parsed, distinct.values(), versions, platforms)
+        found = _fetch_from_sources(options, parsed, distinct.values(), versions, platforms)
+        for file in parsed:
+            found += source_requests.project_downloads(*file)
+        results += _fetch_plugins(options, found, platforms, {row["path"] for row in results})
     report_results(results, as_json)
 
 
@@ -157,16 +160,56 @@ def _fetch_from_sources(
     tools: dict[str, list[str]],
     platforms: Iterable[str],
 ) -> list[dict[str, Any]]:
-    wanted: list[Mapping[str, str | None]] = [
+    wanted: list[Mapping[str, Any]] = [
         *({"tool": tool, "version": each} for tool in tools for each in tools[tool]),
-        *({"package": e.name, "version": e.version} for e in releases if e.repository == PUBLIC),
     ]
+    for each in releases:
+        prefix = "" if each.repository == PUBLIC else f"{each.repository}:"
+        wanted.append({"package": prefix + each.name, "version": each.version})
     for file in locks:
         wanted += source_requests.downloads_of(file.path, file.lock, tools)
+        if file.lock.kind == "rebar.lock":  # it names no repositories
+            wanted += source_requests.private_packages(identify_releases(options, file))
     distinct = {tuple(each.items()): each for each in wanted}.values()
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         found = pool.map(lambda each: source_requests.prefetch(options, each, platforms), distinct)
         return [row for rows in progress(found, len(distinct), "Fetching sources") for row in rows]
+
+
+def _fetch_plugins(
+    options: Options, rows: list[dict[str, Any]], platforms: Iterable[str], seen: set[str]
+) -> Iterator[dict[str, Any]]:
+    """Replace the row of each rebar3 plugin on Hex with the results for its files.
+
+    No lock file requires a version, so a plugin that cannot be cached remains external.
+    """
+    pending, plugins = deque(rows), set[str]()
+    while pending:
+        row = pending.popleft()
+        if not (plugin := row.pop("plugin", "")):
+            yield row
+            continue
+        if plugin in plugins:
+            continue
+        plugins.add(plugin)
+        try:
+            releases = _resolve(options, PUBLIC, plugin)
+            files = [file for each in releases for file in _fetch(options, each, docs=False)]
+            pending += map(_as_optional, _fetch_from_sources(options, (), releases, {}, platforms))
+        except AccessDenied:
+            raise
+        except Failed as error:
+            why = f"this rebar3 plugin cannot be cached from the public upstream: {error}"
+            yield file_result(row["path"], "external", why)
+            continue
+        yield from (_as_optional(file) for file in files if file["path"] not in seen)
+        seen.update(file["path"] for file in files)
+
+
+def _as_optional(row: dict[str, Any]) -> dict[str, Any]:
+    return (
+        row | {"status": "external"} if row["status"] in ("failed", "missing", "refused") else row
+    )
 
 
 def upstream_query(upstream: str) -> dict[str, str]:

@@ -11,6 +11,8 @@ NETRC_LOGIN = "git+key"
 """The login name for .netrc. It is neither a valid username nor an email address."""
 REF_LENGTH_MAX = 100
 _TAG = re.compile(r"v[0-9_][0-9A-Za-z._+-]{0,100}")
+_WITH_CREDENTIALS = re.compile(r'"(https?://[^"/@]{1,300}@[^"@]{1,300})"')
+_USERNAME = re.compile(r"https?://[A-Za-z0-9._-]{1,100}@")
 _USERINFO = re.compile(r'(https?://)[^/?#\\\s"]*@', re.IGNORECASE)
 
 
@@ -58,3 +60,13 @@ def _split(url: str) -> tuple[tuple[str, int | None], list[str]]:
 def strip_credentials(text: str) -> str:
     """Remove the username and password from every HTTP URL in a text."""
     return _USERINFO.sub(r"\1", text)
+
+
+def urls_with_credentials(lock_file: bytes) -> dict[str, bool]:
+    """Return each such URL, and whether an `insteadOf` rule can safely name it.
+
+    A rule must not store a password. Without `.git`, it would also drop the credentials of a
+    longer, private name.
+    """
+    urls = _WITH_CREDENTIALS.findall(lock_file.decode(errors="replace"))
+    return {url: url.endswith(".git") and _USERNAME.match(url) is not None for url in urls}

@@ -69,6 +69,9 @@ class ExternalDependency:
     direct: bool | None = None
     line: int = field(default=1, compare=False)
     ref: str | None = field(default=None, compare=False)
+    directory: str = field(default="", compare=False)
+    """The package's directory in its repository."""
+    submodules: bool = field(default=False, compare=False)
 
     def __str__(self) -> str:
         return f"{self.name} ({self.source})"
@@ -194,9 +197,16 @@ def _mix(text: str) -> Iterator[LockedRelease | ExternalDependency]:
                     _mix_requirements(needs),
                     line=_line(app if isinstance(app, LocatedString) else version),
                 )
-            case (str(app), ("git", url, commit, *_)):
+            case (str(app), ("git", url, commit, *rest)):
+                options = _pairs(rest[0]) if rest else {}
                 yield ExternalDependency(
-                    str(app), "git", _string(url), _string(commit), line=_line(app)
+                    str(app),
+                    "git",
+                    _string(url),
+                    _string(commit),
+                    line=_line(app),
+                    directory=_string(options.get("sparse") or options.get("subdir")) or "",
+                    submodules=options.get("submodules") == "true",
                 )
             case (str(app), (str(source), *_)) if source != "hex":
                 yield ExternalDependency(str(app), str(source))
@@ -241,7 +251,7 @@ def _rebar(text: str) -> Iterator[LockedRelease | ExternalDependency]:
                 yield LockedRelease(
                     str(name), str(version), checksum=checksum, line=_line(app), direct=level == "0"
                 )
-            case (str(app), ("git" | "git_subdir" as source, url, ("ref", commit), *_), level):
+            case (str(app), ("git" | "git_subdir" as source, url, ("ref", commit), *rest), level):
                 yield ExternalDependency(
                     str(app),
                     str(source),
@@ -249,6 +259,7 @@ def _rebar(text: str) -> Iterator[LockedRelease | ExternalDependency]:
                     _string(commit),
                     direct=level == "0",
                     line=_line(app),
+                    directory=_string(rest[0]) or "" if rest else "",
                 )
             case (str(app), (str(source), *_), level) if source.strip("'") != "pkg":
                 yield ExternalDependency(str(app), str(source), direct=level == "0")

@@ -61,7 +61,9 @@ def mix(target: Target) -> Recipe:
         ]
     fetch = [*_git_settings(target, "mix.lock"), "mix deps.get"]
     if target.has_sources:
-        fetch += install_downloads(target)
+        # The libraries download what the hub lacks, as they would without it.
+        *download, run = install_downloads(target)
+        fetch += [*download, f"{{ {run} || echo 'The build will download the missing files.'; }}"]
     with_key = [*public, *private, *authorize]
     temporary = ['export HEX_HOME="$(mktemp -d)"', *with_key, *fetch, 'rm -r "$HEX_HOME"']
     key = [f"HUB_KEY={target.read_key}"] if private else []

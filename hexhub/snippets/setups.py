@@ -27,7 +27,9 @@ def undo(tool: str, target: Target) -> str:
 
 def project(tool: str, target: Target) -> str:
     """The commands that fetch a project's dependencies after `laptop`, with allowed sources."""
-    key = [] if target.anonymous_mirror else [f"export HUB_KEY={target.read_key}"]
+    has_private_nifs = tool == "mix" and bool(target.organizations or target.vendors)
+    needs_key = has_private_nifs or not target.anonymous_mirror
+    key = [f"export HUB_KEY={target.read_key}"] if needs_key else []
     return subshell([*key, *TOOLS[tool](target).fetch])
 
 

@@ -29,7 +29,7 @@ METHOD_OF = {
 }
 """How patterns are applied that are used under another name. The default is `search`."""
 REVIEWED = {
-    "build_downloads.py:PackageNifs": "a fixed platform name, in a file name of 200 characters",
+    "build_downloads.py:DownloadPlan": "a fixed platform name, in a file name of 200 characters",
     "oauth_clients.py:_matches": "an escaped host with one wildcard label",
     "docs_entries.py:_element": "a tag name, without repetition",
     "form_errors.py:SENTENCES": "applied to the hub's own validation messages",

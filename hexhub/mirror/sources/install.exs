@@ -4,7 +4,8 @@
 #
 #     elixir install.exs
 #
-# HUB_KEY is an API key, if the hub requires one. HEX_CACERTS_PATH is a custom CA file.
+# HUB_KEY is an API key, for private packages or a hub that requires one.
+# HEX_CACERTS_PATH is a custom CA file.
 
 defmodule HexHub.Install do
   @hub "HUB_URL"
@@ -31,32 +32,72 @@ defmodule HexHub.Install do
   end
 
   defp install_nifs({app, entry}) do
-    files = Enum.filter(File.ls!(folder(app)), &(&1 =~ ~r/^checksum(-.+)?\.exs$/))
-    checksums = Enum.map_join(files, &File.read!(Path.join(folder(app), &1)))
-
     case Tuple.to_list(entry) do
-      _ when files == [] ->
-        []
-
       [:hex, name, version, _, _, _, repo | _] when repo in ["hexpm", "hub"] ->
-        attempt(app, fn ->
-          listed = String.split(get!("platforms/#{platform()}/nifs/#{name}/#{version}"))
-          if listed == [], do: IO.puts("#{app}: no precompiled NIF for #{platform()}")
+        results = install_listed(app, folder(app), {"#{name}/#{version}", ""})
+        if built_from_source?(app), do: optional(app, results), else: results
 
-          # A package can list a variant that its origin lacks.
-          Enum.flat_map(Enum.chunk_every(listed, 2), fn [library, file] ->
-            prefix = "nifs/#{name}/#{version}"
-            attempt(app, fn -> [install_nif(library, Path.basename(file), prefix, checksums)] end)
-          end)
-        end)
+      [:hex, name, version, _, _, _, repo | _] when is_binary(repo) ->
+        package = "#{URI.encode_www_form(List.last(String.split(repo, ":")))}:#{name}/#{version}"
+
+        if checksum_files(folder(app)) != [] and System.get_env("HUB_KEY", "") == "",
+          do: IO.puts(:stderr, "#{app}: set HUB_KEY to an API key that can fetch this package")
+
+        # Its NIF may be private too, or the package may be on another server.
+        optional(app, install_listed(app, folder(app), {package, ""}))
+
+      [:git, url, commit, options | _] ->
+        directory = options[:sparse] || options[:subdir] || ""
+        url = String.replace(url, ~r{//[^/]*@}, "//")
+        query = "?" <> URI.encode_query(git: url, directory: directory)
+        # A private repository is not on the hub, and its build downloads the NIF as usual.
+        optional(app, install_listed(app, Path.join(folder(app), directory), {"#{app}/#{commit}", query}))
 
       _ ->
-        IO.puts("#{app}: skipped, because it is not a public Hex package")
         []
     end
   end
 
-  defp install_nif(library, file, prefix, checksums) do
+  defp checksum_files(folder) do
+    names = if File.dir?(folder), do: File.ls!(folder), else: []
+    for name <- names, name =~ ~r/^checksum(-.+)?\.exs$/, do: Path.join(folder, name)
+  end
+
+  defp install_listed(app, folder, {package, query}) do
+    case Enum.map_join(checksum_files(folder), &File.read!/1) do
+      "" ->
+        []
+
+      checksums ->
+        attempt(app, fn ->
+          listed = String.split(get!("platforms/#{platform()}/nifs/#{package}#{query}"))
+          if listed == [], do: IO.puts("#{app}: no precompiled NIF for #{platform()}")
+
+          # A package can list a variant that its origin lacks.
+          Enum.flat_map(Enum.chunk_every(listed, 2), fn [library, file] ->
+            file = Path.basename(file)
+            source = "nifs/#{package}/#{file}#{query}"
+            attempt(app, fn -> [install_nif(library, file, source, checksums)] end)
+          end)
+        end)
+    end
+  end
+
+  defp built_from_source?(app) do
+    System.get_env("RUSTLER_PRECOMPILED_FORCE_BUILD_ALL") in ["1", "true"] or
+      Application.get_env(:rustler_precompiled, :force_build_all) == true or
+      Enum.any?([:rustler_precompiled, :elixir_make], fn library ->
+        forced = Application.get_env(library, :force_build)
+        is_list(forced) and forced[app] == true
+      end)
+  end
+
+  defp optional(app, results) do
+    if :error in results, do: IO.puts("#{app}: skipped. Its build downloads or compiles the NIF")
+    Enum.filter(results, &(&1 == :ok))
+  end
+
+  defp install_nif(library, file, source, checksums) do
     path = Path.join(cache(library), file)
 
     listed? = fn content ->
@@ -65,7 +106,7 @@ defmodule HexHub.Install do
     end
 
     unless File.exists?(path) and listed?.(File.read!(path)) do
-      content = get!("#{prefix}/#{file}")
+      content = get!(source)
       unless listed?.(content), do: raise("#{file} does not match the package's checksum")
       write(path, content, 0o644)
     end
@@ -90,21 +131,36 @@ defmodule HexHub.Install do
   end
 
   defp install_tool({app, _}) do
-    # With :path, the project supplies the executable.
-    if Keyword.has_key?(@tools, app) and Application.get_env(app, :path) == nil do
-      attempt(app, fn ->
-        load(Path.join([folder(app), "lib", "#{app}.ex"]))
+    cond do
+      # With :path, the project supplies the executable.
+      not Keyword.has_key?(@tools, app) or Application.get_env(app, :path) != nil ->
+        []
 
-        for {version, paths} <- targets(app, @tools[app]) do
-          archive = get!("platforms/#{platform()}/tools/#{app}/#{version}")
-          for {path, content} <- Enum.zip(paths, unpack(app, archive)), do: write(path, content, 0o755)
-          :ok
-        end
-      end)
-    else
-      []
+      # The library's default version would remain in place of the configured one.
+      not File.exists?(Mix.Project.config()[:config_path]) ->
+        IO.puts(:stderr, "#{app}: skipped, because config/ is missing. Copy it before this script")
+        []
+
+      true ->
+        attempt(app, fn -> download_tool(app) end)
     end
   end
+
+  defp download_tool(app) do
+    load(Path.join([folder(app), "lib", "#{app}.ex"]))
+
+    for {version, paths} <- targets(app, @tools[app]) do
+      archive = get!("platforms/#{tool_platform(app)}/tools/#{app}/#{version}")
+      for {path, content} <- Enum.zip(paths, unpack(app, archive)), do: write(path, content, 0o755)
+      :ok
+    end
+  end
+
+  defp tool_platform(:tailwind) do
+    String.replace(Application.get_env(:tailwind, :target) || platform(), "macos", "darwin")
+  end
+
+  defp tool_platform(_), do: platform()
 
   # The library knows its version and paths. Compiling it in memory leaves _build to mix.
   defp load(file) do

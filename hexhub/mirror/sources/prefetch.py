@@ -3,21 +3,33 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass
 from functools import partial
 
 from hexhub.domain.operations.sources import NotAllowed
 from hexhub.errors import HubError, Malformed, NotFound
-from hexhub.formats import build_downloads, outbound_url
-from hexhub.formats.build_downloads import Nif, PackageNifs
+from hexhub.formats import build_downloads, git_names, outbound_url
+from hexhub.formats.build_downloads import DownloadPlan, Nif
 from hexhub.formats.outbound_url import OutboundUrl
 from hexhub.mirror.file_result import FileResult
+from hexhub.mirror.sources import git_scan
 from hexhub.mirror.sources.downloads import StillFetching
 from hexhub.mirror.sources.git_program import GitFailed
+from hexhub.mirror.sources.origin import Refused
 from hexhub.mirror.sources.repositories import COMMIT
 from hexhub.mirror.sources.sources import Sources
 
 EXTERNAL = "external"
 """The status of a download that the build would still request from another host."""
+CACHED = ("had", "fetched")
+SUBMODULES_MAX = 100
+
+
+@dataclass(frozen=True, slots=True)
+class PluginResult(FileResult):
+    """A rebar3 plugin, which the caller can prefetch as the Hex package `plugin`, if set."""
+
+    plugin: str = ""
 
 
 async def _result(label: str, fetch: Callable[[], Awaitable[bool]]) -> FileResult:
@@ -28,12 +40,74 @@ async def _result(label: str, fetch: Callable[[], Awaitable[bool]]) -> FileResul
         return FileResult(label, "pending", "it is still being fetched")
     except NotAllowed as error:
         return FileResult(label, EXTERNAL, str(error))
+    except Refused as error:
+        return FileResult(label, "failed", str(error))
     except HubError as error:
         return FileResult(label, "missing" if isinstance(error, NotFound) else "failed", str(error))
 
 
-async def fetch_commit(sources: Sources, text: str, commit: str) -> FileResult:
-    """Cache a Git dependency's repository with its locked commit."""
+async def fetch_git_dependency(
+    sources: Sources,
+    text: str,
+    commit: str,
+    platforms: Iterable[str],
+    *,
+    directory: str,
+    with_submodules: bool,
+) -> list[FileResult]:
+    """Cache a Git dependency with its NIFs and submodules, and report its other downloads."""
+    results = [await _fetch_commit(sources, text, commit)]
+    if results[0].status not in CACHED:
+        return results
+    url = outbound_url.parse(text)
+
+    async def scan() -> bool:
+        package = await sources.plan_commit(url, commit, directory)
+        results.extend(
+            await fetch_plan(sources, url.without_git().segments[-1], package, platforms)
+        )
+        if with_submodules:
+            results.extend(await _fetch_submodules(sources, url, commit))
+        return True
+
+    scanned = await _result(url.url, scan)
+    if scanned.status not in CACHED:
+        results[0] = scanned
+    return list(map(missing_as_external, results))
+
+
+def missing_as_external(result: FileResult) -> FileResult:
+    """A team's private content can be below an allowed source, and a commit may have no NIF."""
+    return FileResult(result.path, EXTERNAL, result.why) if result.status == "missing" else result
+
+
+async def _fetch_submodules(sources: Sources, url: OutboundUrl, commit: str) -> list[FileResult]:
+    """mix updates submodules recursively."""
+    results: dict[tuple[str, str], FileResult] = {}
+    pending = [(url, commit)]
+    while pending:
+        url, commit = pending.pop()
+        if (row := sources.repositories.cached(url)) is None:
+            raise NotFound("the repository was evicted")
+        folder = await sources.repositories.open(row)
+        for each in await git_scan.submodules(folder, commit, url.url):
+            if each in results:
+                continue
+            if len(results) >= SUBMODULES_MAX:
+                raise GitFailed(f"it has more than {SUBMODULES_MAX} submodules")
+            results[each] = await _fetch_commit(sources, *each)
+            if results[each].status in CACHED:
+                text = git_names.strip_credentials(each[0])
+                pending.append((outbound_url.parse(text), each[1]))
+                if text != each[0]:
+                    why = "its submodule URL has credentials, so Git fetches it from the origin"
+                    results[each] = FileResult(results[each].path, EXTERNAL, why)
+    return list(results.values())
+
+
+async def _fetch_commit(sources: Sources, text: str, commit: str) -> FileResult:
+    """Cache a repository with one of its commits."""
+    text = git_names.strip_credentials(text)
     try:
         url = outbound_url.parse(text)
     except Malformed:
@@ -54,13 +128,11 @@ async def fetch_commit(sources: Sources, text: str, commit: str) -> FileResult:
         await repositories.note_spelling(row, url)
         return had is not None
 
-    result = await _result(url.url, fetch)
-    # A team's private repository can be below an allowed source.
-    return FileResult(result.path, EXTERNAL, result.why) if result.status == "missing" else result
+    return missing_as_external(await _result(url.url, fetch))
 
 
-async def fetch_nifs(
-    sources: Sources, name: str, package: PackageNifs, platforms: Iterable[str]
+async def fetch_plan(
+    sources: Sources, name: str, package: DownloadPlan, platforms: Iterable[str]
 ) -> list[FileResult]:
     """Cache a release's NIFs, and report its other downloads."""
 
@@ -85,6 +157,9 @@ async def fetch_nifs(
         results.append(FileResult(name, EXTERNAL, "it builds with Cargo, which is not mirrored"))
     elif name in build_downloads.OTHER_DOWNLOADS:
         results.append(FileResult(name, EXTERNAL, build_downloads.OTHER_DOWNLOADS[name]))
+    for each in package.plugins:
+        why = build_downloads.PLUGIN_ADVICE.format(each.name)
+        results.append(PluginResult(f"{name} ({each.name})", EXTERNAL, why, each.package))
     return results
 
 

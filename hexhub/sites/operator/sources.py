@@ -97,6 +97,8 @@ async def evict(call: Call) -> StreamResponse:
     body={
         "url": str | None,
         "commit": str | None,
+        "directory": str | None,
+        "submodules": bool | None,
         "package": str | None,
         "tool": str | None,
         "version": str | None,
@@ -104,17 +106,25 @@ async def evict(call: Call) -> StreamResponse:
     }
 )
 async def fetch(call: Call) -> StreamResponse:
-    """Prefetch a Git commit, a release's NIFs, or a tool. Repeat while a result is `pending`."""
+    """Prefetch a Git commit, a release's NIFs, or a tool. Repeat while a result is `pending`.
+
+    `package` is `NAME`, or `REPOSITORY:NAME` for a private or vendor package.
+    """
     hub, version, platforms = call.hub, _text(call, "version"), call.body.get("platforms") or []
     if not isinstance(platforms, list) or any(
         str(each) not in build_downloads.PLATFORMS for each in platforms
     ):
         raise Invalid({"platforms": f"must be among {', '.join(build_downloads.PLATFORMS)}"})
     results: list[FileResult] = []
-    if name := _text(call, "package"):
+    if text := _text(call, "package"):
+        repository, name = source_content.parse_package(hub, text)
         with suppress(NotFound, RefusedByRule):  # prefetching the release reports these
-            package = await source_content.package_nifs(hub, name, version, may_read_hosted=True)
-            results = await prefetch.fetch_nifs(hub.sources, name, package, platforms)
+            plan = await source_content.plan_release(
+                hub, repository, name, version, may_read_hosted=True
+            )
+            results = await prefetch.fetch_plan(hub.sources, name, plan, platforms)
+        if text != name:  # its NIFs may be private too
+            results = list(map(prefetch.missing_as_external, results))
     elif tool := _text(call, "tool"):
         try:
             urls = {build_downloads.tool_url(tool, version, each): None for each in platforms}
@@ -122,8 +132,14 @@ async def fetch(call: Call) -> StreamResponse:
             raise Invalid({"tool": str(error)}) from None
         results = [await prefetch.fetch_file(hub.sources, url) for url in urls]
     else:
-        commit = _text(call, "commit")
-        results = [await prefetch.fetch_commit(hub.sources, _text(call, "url"), commit)]
+        results = await prefetch.fetch_git_dependency(
+            hub.sources,
+            _text(call, "url"),
+            _text(call, "commit"),
+            platforms,
+            directory=_text(call, "directory"),
+            with_submodules=call.body.get("submodules") is True,
+        )
     return json_response(results)
 
 

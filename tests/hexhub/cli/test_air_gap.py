@@ -456,7 +456,7 @@ async def test_add_fails_if_the_storage_rejects_a_file(world, monkeypatch):
     node = await world.hub()
     await succeed(node, "add", "oak")
     await succeed(node, "evict", "--path", "tarballs/oak-1.0.0.tar")
-    monkeypatch.setattr(node.hub.hub.storage, "keep", refuse)
+    monkeypatch.setattr(node.hub.hub.storage, "keep_many", refuse)
     done = await node("mirror", "add", "oak")
     assert (done.code, "oak-1.0.0.tar could not be stored" in done.out) == (1, True), done
 

@@ -157,7 +157,7 @@ def _docker(target: Target, tool: str) -> Step:
         target,
         f"{tool}-docker",
         "Fetch dependencies",
-        "Add this after copying the project and lock files.",
+        "Add this after copying the project and lock files, and any config/ directory.",
         _key_note(target, "Build with --secret id=hub_key,env=HUB_KEY. No layer stores the key."),
         "The image needs curl and Git 2.31 or later." if target.has_sources else "",
         _coverage_note(target, tool),

@@ -40,9 +40,22 @@ def nif_package(link, source=b"", names=(LINUX, MACOS), file="checksum-Elixir.Fa
     ],
 )
 def test_base_url_is_read_without_evaluation(source, base):
-    package = build_downloads.read_nifs(nif_package("https://github.com/a/b.git", source.encode()))
+    package = build_downloads.scan_tarball(
+        nif_package("https://github.com/a/b.git", source.encode())
+    )
     (nif,) = package.for_platform("linux-x64")
     assert package.urls_of(nif)[0].url == f"{base}/{LINUX}"
+
+
+@pytest.mark.parametrize("file", ["", "/", "/#{file_name}", "/@{artefact_filename}"])
+def test_every_release_url_in_the_code_is_a_candidate(file):
+    source = f'@hosts %{{github: "#{{@home}}/releases/download/hex-b/v#{{version}}{file}"}}'
+    package = build_downloads.scan_tarball(nif_package("https://github.com/a/b", source.encode()))
+    urls = package.urls_of(package.nifs[LINUX])
+    assert [each.url for each in urls if each.host == "github.com"] == [
+        f"https://github.com/a/b/releases/download/{tag}/{LINUX}"
+        for tag in ("v1.0.0", "hex-b/v1.0.0")
+    ]
 
 
 def test_platforms_select_their_archives():
@@ -50,7 +63,7 @@ def test_platforms_select_their_archives():
         f"fast-nif-2.16-{each}-1.0.0.tar.gz"
         for each in ("x86_64-linux-gnu", "x86_64-linux-musl", "aarch64-apple-darwin")
     ]
-    package = build_downloads.read_nifs(nif_package("", names=names, file="checksum.exs"))
+    package = build_downloads.scan_tarball(nif_package("", names=names, file="checksum.exs"))
     platforms = ("linux-x64", "linux-x64-musl", "darwin-arm64", "linux-arm64")
     found = [[(nif.library, nif.file) for nif in package.for_platform(each)] for each in platforms]
     assert found == [*([("elixir_make", name)] for name in names), []]
@@ -64,6 +77,8 @@ def test_platforms_select_their_archives():
         ("tailwind 3.4.3 linux-arm64-musl", "/download/v3.4.3/tailwindcss-linux-arm64"),
         ("tailwind 4.1.7 linux-x64-musl", "/download/v4.1.7/tailwindcss-linux-x64-musl"),
         ("dart_sass 1.77.8 darwin-arm64", "/download/1.77.8/dart-sass-1.77.8-macos-arm64.tar.gz"),
+        ("dart_sass 1.77.8 linux-x64-musl", "/dart-sass-1.77.8-linux-x64-musl.tar.gz"),
+        ("dart_sass 1.61.0 linux-x64-musl", "/dart-sass-1.61.0-linux-x64.tar.gz"),
         ("bun 1.2.2 linux-arm64-musl", "/download/bun-v1.2.2/bun-linux-aarch64-musl.zip"),
     ],
 )
