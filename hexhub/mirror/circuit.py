@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from datetime import datetime, timedelta
 from typing import Literal, TypeAlias
 
-from hexhub.errors import Unreachable
+from hexhub.errors import BadUpstreamResponse, NotFound, Unreachable
 from hexhub.limits.retry_after import NO_AUTO_RETRY_S, RETRY_WINDOW
+from hexhub.mirror.retries import Retryable
 
 State: TypeAlias = Literal["closed", "open", "half-open"]
 
@@ -20,9 +22,14 @@ HOLD_MAX = timedelta(seconds=300)
 
 
 class Circuit:
-    """Closed: all requests pass. Open: none pass. Half-open: one passes, and its result decides."""
+    """Closed: all requests pass. Open: none pass. Half-open: one passes, and its result decides.
 
-    def __init__(self, now: Callable[[], datetime]) -> None:
+    Without `single_probe`, a half-open circuit admits all requests. A server that no background
+    task probes can stay half-open for hours, and would then fail the next parallel build.
+    """
+
+    def __init__(self, now: Callable[[], datetime], *, single_probe: bool = True) -> None:
+        self._single_probe = single_probe
         self._now = now
         self._failures = 0
         self._open_for = OPEN_MIN
@@ -56,7 +63,7 @@ class Circuit:
     def enter(self) -> None:
         """Admit a request. Raises Unreachable if the circuit is open or already being probed."""
         state = self.state
-        if state == "open" or (state == "half-open" and self._probing):
+        if state == "open" or (state == "half-open" and self._probing and self._single_probe):
             assert self._until is not None
             left = (self._until - self._now()).total_seconds()
             raise Unreachable(
@@ -64,6 +71,30 @@ class Circuit:
                 self.retry_after_s(left),
             )
         self._probing = state == "half-open"
+
+    @contextmanager
+    def guard(self) -> Iterator[None]:
+        """Admit a request, and record its result. Raises Unreachable."""
+        self.enter()
+        try:
+            yield
+        except Retryable as failed:
+            self.failed(str(failed))
+            raise
+        except (NotFound, BadUpstreamResponse):
+            self.succeeded()
+            raise
+        except BaseException:
+            self.abandoned()
+            raise
+        self.succeeded()
+
+    def give_up(self, server: str, failed: Retryable, delay_s: float) -> Unreachable:
+        """Return the error for a last attempt. An outage or a Retry-After opens the circuit."""
+        if failed.connecting or failed.after_s is not None:
+            self.open(str(failed), failed.after_s)
+        after_s = self.retry_after_s(failed.after_s or delay_s)
+        return Unreachable(f"{server} cannot be reached: {failed}", after_s)
 
     def succeeded(self) -> None:
         """Close the circuit after an upstream response, including a 404."""

@@ -8,9 +8,6 @@ callback has verified it.
 from __future__ import annotations
 
 import asyncio
-import hashlib
-import random
-import time
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractContextManager, AsyncExitStack
@@ -18,26 +15,21 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, TypeAlias, TypeVar, get_args
 
-from aiohttp import (
-    ClientConnectionError,
-    ClientConnectorError,
-    ClientError,
-    ClientResponse,
-    ClientTimeout,
-    ConnectionTimeoutError,
-)
+from aiohttp import ClientError, ClientResponse, ClientTimeout
 from yarl import URL
 
 from hexhub import outbound
 from hexhub.clock import Clock
 from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
+from hexhub.formats.checksum import sha256
+from hexhub.mirror import retries
 from hexhub.mirror.circuit import Circuit
 from hexhub.mirror.connection_slots import ConnectionSlots
 from hexhub.mirror.latency import Latency
+from hexhub.mirror.retries import Retryable
 from hexhub.schema import PUBLIC
 from hexhub.storage import Spooled
 from hexhub.storage.spool import Spool
-from hexhub.task_runner import describe
 from hexhub.telemetry import tracing
 
 T = TypeVar("T")
@@ -49,7 +41,6 @@ BUILD_S = 600.0
 """Minimum total timeout for a build (OTP is about 100 MB). The read timeout still applies."""
 PROBE_TIMEOUT_S = 4.0
 PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "installs/hex.csv"}
-DELAY_MAX_S = 30.0
 REDIRECTS_MAX = 3
 PIECE = 256 * 1024
 SMALL = 256 * 1024
@@ -112,7 +103,7 @@ class Fetched:
     @classmethod
     def small(cls, body: bytes, etag: str | None) -> Fetched:
         """Wrap an in-memory response body, computing its size and SHA-256."""
-        return cls(body, len(body), hashlib.sha256(body).digest(), etag)
+        return cls(body, len(body), sha256(body), etag)
 
     @classmethod
     def large(cls, spooled: Spooled, etag: str | None) -> Fetched:
@@ -136,15 +127,6 @@ class KeyRejected(BadUpstreamResponse):
         self.status = status
 
 
-class _Failed(Exception):
-    """A retryable failure. `connecting` is true if no connection was established."""
-
-    def __init__(self, text: str, *, connecting: bool = False, after_s: float | None = None):
-        super().__init__(text)
-        self.connecting = connecting
-        self.after_s = after_s
-
-
 class Upstream:
     def __init__(self, settings: UpstreamSettings, spool: Spool, clock: Clock) -> None:
         now, self._clock = clock.now, clock
@@ -159,7 +141,6 @@ class Upstream:
         self.results: Counter[str] = Counter()
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
         self.spool = spool
-        self._now = now
         self._slots = ConnectionSlots(settings.connections)
         self._client = outbound.Client(
             user_agent=settings.user_agent,
@@ -218,27 +199,18 @@ class Upstream:
         headers = {"Accept": accept} if accept else {}
         if etag is not None:
             headers["If-None-Match"] = etag
-        began = time.perf_counter()
-        circuit = self._circuit(site, path)
-        attempt = 0
-        while True:
-            try:
-                async with AsyncExitStack() as stack:
-                    async with self._slots.hold(urgent=urgent):
-                        fetched = await self._tracked_request(site, path, stack, size_max, headers)
-                    return await self._consume(fetched, take) if fetched else None
-            except _Failed as failed:
-                self.results["failed"] += 1
-                pause = self._pause(attempt, failed, time.perf_counter() - began)
-                if pause is None:
-                    if failed.connecting or failed.after_s is not None:
-                        circuit.open(str(failed), failed.after_s)
-                    raise Unreachable(
-                        f"the upstream cannot be reached: {failed}",
-                        circuit.retry_after_s(failed.after_s or self.settings.retry_delay_s),
-                    ) from None
-            attempt += 1
-            await self._clock.sleep(pause)
+
+        async def send() -> T | None:
+            async with AsyncExitStack() as stack:
+                async with self._slots.hold(urgent=urgent):
+                    fetched = await self._tracked_request(site, path, stack, size_max, headers)
+                return await self._consume(fetched, take) if fetched else None
+
+        try:
+            return await retries.retry(send, self.settings, self._clock)
+        except Retryable as failed:
+            circuit = self._circuit(site, path)
+            raise circuit.give_up("the upstream", failed, self.settings.retry_delay_s) from None
 
     def _circuit(self, site: Site, path: str) -> Circuit:
         return self.list_circuit if _is_list(site, path) else self.circuits[site]
@@ -264,28 +236,13 @@ class Upstream:
                 await self._request(site, PROBE_PATHS[site], stack, SMALL, {})
         except TimeoutError:
             return
-        except _Failed as failed:
+        except Retryable as failed:
             if failed.after_s is not None:
                 circuit.open(str(failed), failed.after_s)
             return
         except (NotFound, BadUpstreamResponse):
             pass  # the upstream responded
         circuit.succeeded()
-
-    def _pause(self, attempt: int, failed: _Failed, elapsed_s: float) -> float | None:
-        """The wait before the next attempt; None to give up."""
-        if attempt >= self.settings.retry_attempts:
-            return None
-        pause: float = self.settings.retry_delay_s * 2**attempt * random.uniform(0.5, 1.0)
-        pause = min(pause, DELAY_MAX_S)
-        if failed.after_s is not None:
-            if failed.after_s > self.settings.wait_s:
-                return None
-            pause = max(pause, failed.after_s)
-        # Fail fast when the network is down.
-        if failed.connecting and elapsed_s + pause > self.settings.wait_s:
-            return None
-        return pause
 
     async def _consume(self, fetched: Fetched, take: Callable[[Fetched], Awaitable[T]]) -> T:
         try:
@@ -306,23 +263,19 @@ class Upstream:
 
         Returns the response body, valid until the stack closes, or None if it is unchanged.
         """
-        circuit = self._circuit(site, path)
-        circuit.enter()
         try:
-            with tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}):
+            with (
+                self._circuit(site, path).guard(),
+                tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}),
+            ):
                 headers = headers | tracing.external_context_headers()
                 result = await self._request(site, path, stack, size_max, headers)
-        except _Failed as failed:
-            circuit.failed(str(failed))
+        except Retryable:
+            self.results["failed"] += 1
             raise
         except (NotFound, BadUpstreamResponse) as error:
             self.results["missing" if isinstance(error, NotFound) else "wrong"] += 1
-            circuit.succeeded()
             raise
-        except BaseException:
-            circuit.abandoned()
-            raise
-        circuit.succeeded()
         self.results["not_modified" if result is None else "ok"] += 1
         return result
 
@@ -358,12 +311,10 @@ class Upstream:
                     return await self._receive(response, stack, size_max)
         except TooLarge:
             raise BadUpstreamResponse(f"the upstream sent more than {size_max} bytes") from None
-        except (ClientConnectorError, ConnectionTimeoutError) as error:
-            raise _Failed(describe(error), connecting=True) from None
         except outbound.TooManyRedirects:
             raise BadUpstreamResponse("the upstream sent too many redirects") from None
-        except (ClientConnectionError, ClientError, TimeoutError) as error:
-            raise _Failed(describe(error)) from None
+        except (ClientError, TimeoutError) as error:
+            raise Retryable.from_error(error) from None
         except outbound.NotAllowed as error:
             raise BadUpstreamResponse(
                 f"the upstream's URL or redirect is invalid: {error}"
@@ -404,8 +355,7 @@ class Upstream:
         if status == 401:
             given = "rejected" if self.settings.auth_key else "requires authentication: set"
             raise KeyRejected(f"the upstream {given} UPSTREAM_AUTH_KEY", status)
-        if status == 429 or status >= 500:
-            raise _Failed(f"status {status}", after_s=outbound.retry_after_s(response, self._now()))
+        retries.check_status(response, self._clock)
         raise BadUpstreamResponse(f"the upstream returned status {status}")
 
     async def close(self) -> None:

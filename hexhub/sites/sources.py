@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator
-from contextlib import aclosing, suppress
-from functools import cache
+from contextlib import suppress
+from functools import cache, partial
 from importlib.resources import files
-from itertools import starmap
-from pathlib import Path
 
 from aiohttp.web import Response, StreamResponse
 
-from cluster import ClusterError
+from cluster import ClusterError, View
 from hexhub.derived import invalidation, table_scans
 from hexhub.domain.accounts import permissions
 from hexhub.domain.operations.sources import NotAllowed, require_allowed
@@ -27,15 +24,18 @@ from hexhub.errors import (
     Unreachable,
 )
 from hexhub.formats import build_downloads, git_protocol, outbound_url
-from hexhub.formats.build_downloads import PackageNifs
+from hexhub.formats.build_downloads import DownloadPlan
+from hexhub.formats.lockfile import Lock
 from hexhub.formats.outbound_url import OutboundUrl
 from hexhub.formats.rate_limits import READ
 from hexhub.http import auth, blobs, bodies, responses
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Access, Handler, Routes
-from hexhub.mirror.sources import git_program, git_settings
+from hexhub.mirror.sources import git_settings
 from hexhub.mirror.sources.downloads import CLIENT_WAIT_S, StillFetching
+from hexhub.mirror.sources.git_server import GitRequest
+from hexhub.mirror.sources.origin import NeedsCredentials
 from hexhub.mirror.sources.repositories import COMMIT
 from hexhub.schema import PUBLIC, SourceFile, SourceRepository
 from hexhub.sites import repo_mirror
@@ -102,7 +102,7 @@ async def download(call: Call) -> StreamResponse:
     """Serve a file, or list the refs of a Git repository."""
     location = call.path["location"]
     if LFS in location:
-        return _redirect_lfs(call, location)
+        return await _redirect_lfs(call, location)
     if location.endswith(LIST_REFS):
         return await _list_refs(call, _parse(location.removesuffix(LIST_REFS)))
     return await _serve_file(call, _parse(location))
@@ -136,21 +136,26 @@ async def _list_refs(call: Call, url: OutboundUrl) -> StreamResponse:
     try:
         if service == "git-receive-pack":
             raise Forbidden("This mirror is read-only. Push to the origin.")
-        folder = await repositories.open(await repositories.get(url))
+        return await _git_response(call, await repositories.get(url), None)
+    except NeedsCredentials:
+        # Also without a rule, because a client's settings outlast the repository's eviction.
+        return await _redirect_to_origin(call, 302, url, LIST_REFS)
     except (Forbidden, NotFound, Unreachable) as error:
-        # `insteadOf` matches string prefixes, so it also sends similarly named repositories here.
-        for rule in await table_scans.read_in_thread(call.hub.store, git_settings.rewritten_urls):
-            scheme, _, prefix = rule.partition("://")
-            is_named = prefix.removesuffix(".git") == url.without_git().location
-            if url.location.startswith(prefix) and not (
-                is_named and isinstance(error, Unreachable)
-            ):
-                target = f"{scheme}://{url.location}{LIST_REFS}?service={service}"
-                return Response(
-                    status=302, headers={"Location": target, "Cache-Control": "no-store"}
-                )
-        raise
-    return _git_response(call, folder, LIST_REFS, b"")
+        if (rule := await _rule_for(call, url)) is None:
+            raise
+        is_named = rule[1].removesuffix(".git") == url.without_git().location
+        if is_named and isinstance(error, Unreachable):
+            raise
+        return _redirect(302, f"{rule[0]}://{url.location}{LIST_REFS}?service={service}")
+
+
+async def _rule_for(call: Call, url: OutboundUrl) -> tuple[str, str] | None:
+    find = partial(git_settings.rewritten_origin, location=url.location)
+    return await table_scans.read_in_thread(call.hub.store, find)
+
+
+def _redirect(status: int, target: str) -> Response:
+    return Response(status=status, headers={"Location": target, "Cache-Control": "no-store"})
 
 
 @routes.post("/sources/{location*}", allow=READER)
@@ -158,7 +163,7 @@ async def upload_pack(call: Call) -> StreamResponse:
     """Send the objects of a Git repository."""
     location, repositories = call.path["location"], call.hub.sources.repositories
     if LFS in location:
-        return _redirect_lfs(call, location)
+        return await _redirect_lfs(call, location)
     if not location.endswith(UPLOAD_PACK):
         raise Forbidden("This mirror is read-only.")
     url = _parse(location.removesuffix(UPLOAD_PACK))
@@ -172,74 +177,78 @@ async def upload_pack(call: Call) -> StreamResponse:
     if (row := repositories.cached(url)) is None:
         raise NotFound("The repository is not cached.")
     body = await bodies.read_file(call, git_protocol.REQUEST_SIZE_MAX)
-    return _git_response(call, await repositories.open(row), UPLOAD_PACK, body)
+    return await _git_response(call, row, body)
 
 
-def _redirect_lfs(call: Call, location: str) -> Response:
+async def _redirect_lfs(call: Call, location: str) -> Response:
     """git-lfs derives its URL from the rewritten one, but the hub stores no LFS objects."""
-    with call.hub.store.view() as view:
-        url = require_allowed(view, _parse(location))
+    return await _redirect_to_origin(call, 307, _parse(location))
+
+
+async def _redirect_to_origin(
+    call: Call, status: int, url: OutboundUrl, path: str = ""
+) -> Response:
+    try:
+        with call.hub.store.view() as view:
+            scheme = require_allowed(view, url).scheme
+    except NotAllowed:
+        if (rule := await _rule_for(call, url)) is None:
+            raise
+        scheme = rule[0]
     query = call.request.rel_url.raw_query_string
-    target = f"{url.url}?{query}" if query else url.url
-    return Response(status=307, headers={"Location": target, "Cache-Control": "no-store"})
+    return _redirect(status, f"{scheme}://{url.location}{path}{'?' if query else ''}{query}")
 
 
-def _git_response(call: Call, folder: Path, path: str, body: bytes) -> StreamResponse:
-    sent = call.request.headers
-    variables = {
-        "GIT_PROJECT_ROOT": str(folder),
-        "GIT_HTTP_EXPORT_ALL": "1",
-        "GIT_PROTOCOL": "version=2" if "version=2" in sent.get("Git-Protocol", "") else "",
-        "REQUEST_METHOD": "GET" if path == LIST_REFS else "POST",
-        "PATH_INFO": path,
-        "QUERY_STRING": "service=git-upload-pack",
-        "CONTENT_TYPE": "application/x-git-upload-pack-request",
-        "HTTP_CONTENT_ENCODING": "gzip" if "gzip" in sent.get("Content-Encoding", "") else "",
-    }
-
-    async def output() -> AsyncIterator[bytes]:
-        program = git_program.stream(folder, "http-backend", stdin=body, variables=variables)
-        head: bytes | None = b""
-        async with call.hub.sources.git_clients, aclosing(program):
-            # Git reports a bad request, such as an unknown commit, in its own output.
-            with suppress(git_program.GitFailed):
-                async for chunk in program:
-                    if head is not None:  # skip the CGI headers
-                        head, end, chunk = (head + chunk).partition(b"\r\n\r\n")
-                        head = None if end else head
-                    if chunk:
-                        yield chunk
-
-    kind = "advertisement" if path == LIST_REFS else "result"
+async def _git_response(call: Call, row: SourceRepository, body: bytes | None) -> StreamResponse:
+    sources, request = call.hub.sources, GitRequest(call.request.headers, body)
+    folder, origin = await sources.repositories.open(row), sources.repositories.origin_of(row)
+    kind = "advertisement" if body is None else "result"
     headers = {
         "Content-Type": f"application/x-git-upload-pack-{kind}",
         "Cache-Control": "no-store",
         "X-Content-Type-Options": "nosniff",
     }
-    return blobs.Streamed(200, headers, output())
+    return blobs.Streamed(200, headers, sources.git_server.respond(folder, origin, request))
 
 
 @routes.get("/sources/-/gitconfig", allow=READER)
 @routes.put("/sources/-/gitconfig", allow=READER)
 async def git_configuration(call: Call) -> StreamResponse:
     """Return the Git settings. With a lock file as the body, first fetch its repositories."""
-    failed = await _fetch_locked(call) if call.request.method == "PUT" else {}
+    body = await projects_locks.receive(call) if call.request.method == "PUT" else None
+    reasons = {} if body is None else await _fetch_locked(call, await projects_locks.parse(body))
     urls = await table_scans.read_in_thread(call.hub.store, git_settings.rewritten_urls)
-    urls = [url for url in urls if url.partition("://")[2].removesuffix(".git") not in failed]
-    notes = "".join(f"# {each}\n" for each in failed.values())
-    return _text(notes + git_settings.render(call.hub.url, urls))
+    notes = "".join(f"# {each}\n" for each in dict.fromkeys(reasons.values()) if each)
+    locked = {text: why is None for text, why in reasons.items()}
+    rules = await asyncio.to_thread(git_settings.render, call.hub.url, urls, locked, body or b"")
+    return _text(notes + rules)
 
 
-async def _fetch_locked(call: Call) -> dict[str, str]:
-    """Fetch a lock file's Git dependencies. Returns the reason for each location that fails."""
-    lock = await projects_locks.parse(await projects_locks.receive(call))
-    urls: dict[tuple[OutboundUrl, str], None] = {}
+def _locked_repositories(
+    view: View, lock: Lock
+) -> tuple[dict[tuple[str, str], OutboundUrl], dict[str, str | None]]:
+    """Return the allowed repositories by spelling and commit, and the refusal for each other."""
+    allowed, refused = {}, dict[str, str | None]()
     for each in lock.external:
-        with suppress(Malformed):
-            if (url := outbound_url.parse(each.url or "")).without_git().segments:
-                urls[url, each.commit or ""] = None
+        if each.url is not None and (url := git_settings.parse_locked(each.url)) is not None:
+            try:
+                require_allowed(view, url)
+            except NotAllowed as error:
+                refused[each.url] = str(error)
+            else:
+                allowed[each.url, each.commit or ""] = url
+    return allowed, refused
+
+
+async def _fetch_locked(call: Call, lock: Lock) -> dict[str, str | None]:
+    """Fetch a lock file's Git dependencies. Returns each URL, with the reason if it fails."""
+    select = partial(_locked_repositories, lock=lock)
+    urls, reasons = await table_scans.read_in_thread(call.hub.store, select)
     if len(urls) > LOCKED_REPOSITORIES_MAX:
-        raise BadRequest(f"The lock file has over {LOCKED_REPOSITORIES_MAX} Git dependencies.")
+        raise BadRequest(
+            f"The lock file has over {LOCKED_REPOSITORIES_MAX} Git dependencies from allowed "
+            "sources. Run hexhub mirror add --lock FILE, and request the settings without it."
+        )
     repositories = call.hub.sources.repositories
 
     async def lacks(row: SourceRepository, commit: str) -> bool:
@@ -251,7 +260,7 @@ async def _fetch_locked(call: Call) -> dict[str, str]:
                 row = repositories.cached(url)
                 if row is None or await lacks(row, commit):
                     row = await repositories.refresh(url)
-                # Only administrators fetch by ID: a forge also serves the commits of every fork.
+                # Only administrators store a commit by ID: a forge also serves the commits of every fork.
                 if await lacks(row, commit):
                     return (
                         f"{url.location} is not mirrored: the hub lacks the commit {commit}. "
@@ -270,8 +279,10 @@ async def _fetch_locked(call: Call) -> dict[str, str]:
             return f"{url.location} is not mirrored: the cluster has no leader"
         return None
 
-    reasons = zip(urls, await asyncio.gather(*starmap(fetch, urls)), strict=True)
-    return {url.without_git().location: why for (url, _), why in reasons if why}
+    fetched = await asyncio.gather(*(fetch(url, commit) for (_, commit), url in urls.items()))
+    for (text, _), why in zip(urls, fetched, strict=True):
+        reasons[text] = reasons.get(text) or why
+    return reasons
 
 
 def _text(text: str) -> Response:
@@ -295,10 +306,33 @@ async def installer(call: Call) -> StreamResponse:
     return _text(_installer().replace('"HUB_URL"', literal))
 
 
-async def _package_nifs(call: Call) -> PackageNifs:
+async def _plan(call: Call) -> DownloadPlan:
+    """With `git`, the version is a commit of that repository."""
     name, version = call.path["name"], call.path["version"]
-    hosted = archives.may_read_hosted(call)
-    return await source_content.package_nifs(call.hub, name, version, may_read_hosted=hosted)
+    if text := call.query.get("git"):
+        if (url := git_settings.parse_locked(text)) is None:
+            raise NotFound("Only repositories with an HTTP or HTTPS URL are mirrored.")
+        return await call.hub.sources.plan_commit(url, version, call.query.get("directory", ""))
+    repository, name = source_content.parse_package(call.hub, name)
+    if repository != PUBLIC:
+        await _require_fetch(call, repository)
+    hosted = repository != PUBLIC or archives.may_read_hosted(call)
+    return await source_content.plan_release(
+        call.hub, repository, name, version, may_read_hosted=hosted
+    )
+
+
+async def _require_fetch(call: Call, repository: str) -> None:
+    """Raise NotFound, as for an unknown repository, unless the caller may download its packages."""
+    if auth.header(call) is None:
+        raise NotFound
+    await auth.sync_permissions(call)
+    actor = await auth.repository_actor(call)
+    with call.hub.store.view() as view:
+        if not permissions.may_fetch(
+            view, actor, permissions.governing_repository(view, repository)
+        ):
+            raise NotFound
 
 
 def _platform(call: Call) -> str:
@@ -311,14 +345,14 @@ def _platform(call: Call) -> str:
 async def list_nifs(call: Call) -> StreamResponse:
     """List a release's NIF archives for a platform, each after the library that loads it."""
     platform = _platform(call)
-    nifs = (await _package_nifs(call)).for_platform(platform)
+    nifs = (await _plan(call)).for_platform(platform)
     return _text("".join(f"{each.library} {each.file}\n" for each in nifs))
 
 
 @routes.get("/sources/-/nifs/{name}/{version}/{file}", allow=READER)
 async def nif(call: Call) -> StreamResponse:
     """Serve a NIF archive, verified against the checksum file in its release."""
-    package = await _package_nifs(call)
+    package = await _plan(call)
     if (wanted := package.nifs.get(call.path["file"])) is None:
         raise NotFound("The release's checksum file does not list this archive.")
     return await _send(call, await call.hub.sources.nif(package, wanted))

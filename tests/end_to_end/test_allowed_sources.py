@@ -121,9 +121,9 @@ def create_projects(folder, origin):
     return project
 
 
-def build(home, project, url, hexpm_key):
+def build(home, project, url, hexpm_key, version):
     """Follow the manual on a new machine."""
-    mix, target = Mix(home, hex_clients.require("current").environment), Target(url, "hexpm")
+    mix, target = Mix(home, hex_clients.require(version).environment), Target(url, "hexpm")
     before = (project / "mix.lock").read_bytes()
     commands = [
         "rm -rf deps _build",
@@ -194,7 +194,7 @@ def test_project_builds_with_every_origin_stopped_and_behind_an_air_gap(tmp_path
         balancer = stack.enter_context(
             balancers.in_front_of("haproxy", cluster.nodes, tmp_path / "lb")
         )
-        build(tmp_path / "outage", project, f"http://127.0.0.1:{balancer.port}", key)
+        build(tmp_path / "outage", project, f"http://127.0.0.1:{balancer.port}", key, "current")
         assert not any("Traceback" in node.log_text() for node in cluster)
         cluster.stop()
 
@@ -203,7 +203,7 @@ def test_project_builds_with_every_origin_stopped_and_behind_an_air_gap(tmp_path
         stack.callback(inside.stop)
         inside.command("apply", "-f", str(tmp_path / "hub.yaml"))
         inside.command("mirror", "import", str(tmp_path / "mirror.tar"))
-        build(tmp_path / "gap", project, inside.url, key)
+        build(tmp_path / "gap", project, inside.url, key, "oldest")
 
 
 @pytest.mark.parametrize("version", ["oldest", "current"])

@@ -23,6 +23,14 @@ class Repository:
     def git(self, *arguments):
         return git(self.folder, *IDENTITY, *arguments)
 
+    def add_submodule(self, url, commit):
+        self.git("config", "-f", ".gitmodules", "submodule.a.b.path", "vendor/a b")
+        self.git("config", "-f", ".gitmodules", "submodule.a.b.url", url)
+        self.git("add", ".gitmodules")
+        self.git("update-index", "--add", "--cacheinfo", f"160000,{commit},vendor/a b")
+        self.git("commit", "--message=Add a submodule")
+        return self.git("rev-parse", "HEAD")
+
     def commit(self, files, *options, tag=None):
         for name, content in files.items():
             (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
@@ -39,6 +47,8 @@ class Origin:
         self.folder = folder
         self.files, self.redirects, self.statuses = {}, {}, {}
         """By path. A status applies to every path that starts with its key."""
+        self.private = ()
+        """The path prefixes that require credentials."""
         self.requests, self.headers = Counter(), []
         self.url = self.host = ""
 
@@ -53,6 +63,8 @@ class Origin:
         for prefix, status in self.statuses.items():
             if path.startswith(prefix):
                 return status, {}, b""
+        if path.startswith(self.private) and "Authorization" not in request.headers:
+            return 401, {"WWW-Authenticate": 'Basic realm="origin"'}, b""
         if path in self.redirects:
             return 302, {"Location": self.redirects[path]}, b""
         if path in self.files:

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Callable
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from hexhub.domain.operations import sources
-from hexhub.errors import BadUpstreamResponse, TooLarge
+from hexhub.errors import BadUpstreamResponse, TooLarge, Unreachable
 from hexhub.formats.outbound_url import OutboundUrl
 from hexhub.mirror.cache_index import USE_EVERY
 from hexhub.mirror.sources import downloads
-from hexhub.mirror.sources.origin import SIZE_MAX, Origins
+from hexhub.mirror.sources.origin import SIZE_MAX, Origins, slots_per_host
 from hexhub.mirror.upstream import PIECE
 from hexhub.schema import SourceFile
 from hexhub.storage import open_referenced
@@ -24,6 +23,8 @@ if TYPE_CHECKING:
     from hexhub.storage.spool import Spool
 
 CONCURRENCY = 4
+RATE_MIN = 1024
+RATE_WINDOW = timedelta(seconds=30)
 BATCH_MAX = 200
 
 
@@ -41,7 +42,7 @@ class SourceFiles:
         self._spool = spool
         self._origins = origins
         self._now = now
-        self._slots = asyncio.Semaphore(CONCURRENCY)
+        self._slots = slots_per_host(CONCURRENCY)
         self._used: set[str] = set()
         self.downloads = downloads.Downloads[SourceFile](now)
 
@@ -74,13 +75,27 @@ class SourceFiles:
     async def _download(self, url: OutboundUrl, signed: bytes | None) -> SourceFile:
         with self._store.view() as view:
             url = sources.require_allowed(view, url)
-        async with self._slots, self._origins.open(url.url) as response:
+        async with self._slots[url.authority], self._origins.open(url.url) as response:
             # A sign-in page or a captive portal would otherwise be pinned.
             if response.content_type == "text/html":
                 raise BadUpstreamResponse(f"{url.location} is a web page, not a download")
             if (response.content_length or 0) > SIZE_MAX:
                 raise _too_large(url)
-            return await self.add(url, response.content.iter_chunked(PIECE), signed=signed)
+            chunks = self._require_rate(url, response.content.iter_chunked(PIECE))
+            return await self.add(url, chunks, signed=signed)
+
+    async def _require_rate(
+        self, url: OutboundUrl, chunks: AsyncIterator[bytes]
+    ) -> AsyncIterator[bytes]:
+        """End a download that would hold its slot without progress."""
+        since, size = self._now(), 0
+        async for chunk in chunks:
+            size += len(chunk)
+            if size >= RATE_MIN * RATE_WINDOW.total_seconds():
+                since, size = self._now(), 0
+            elif self._now() - since > RATE_WINDOW:
+                raise Unreachable(f"{url.host} sends less than {RATE_MIN} bytes per second")
+            yield chunk
 
     async def add(
         self,

@@ -7,18 +7,20 @@ from __future__ import annotations
 
 import secrets
 import socket
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from contextlib import aclosing, asynccontextmanager
 
 from aiohttp import web
 
 from hexhub.errors import BadUpstreamResponse, HubError
 from hexhub.mirror.sources.git_program import PIECE, GitFailed
-from hexhub.mirror.sources.origin import Origins
+from hexhub.mirror.sources.origin import SIZE_MAX, Origins
 
 LIST_REFS = "/info/refs?service=git-upload-pack"
 FETCH = "/git-upload-pack"
 HEADERS = ("Accept", "Content-Encoding", "Content-Type", "Git-Protocol")
+LISTING_MAX = 32 * 1024 * 1024
+"""Git holds a ref list in memory, at about twice its size."""
 
 
 class OverLimit(BadUpstreamResponse):
@@ -50,21 +52,52 @@ class _Relay:
         return response
 
     async def _forward(self, request: web.BaseRequest, path: str, to: web.StreamResponse) -> None:
-        headers = {name: request.headers[name] for name in HEADERS if name in request.headers}
         body = await request.content.read() if path == FETCH else None
+        async with aclosing(self.send(request.headers, body)) as chunks:
+            async for chunk in chunks:
+                if not to.prepared:
+                    kind = "advertisement" if body is None else "result"
+                    to.content_type = f"application/x-git-upload-pack-{kind}"
+                    await to.prepare(request)
+                await to.write(chunk)
+
+    async def send(
+        self, sent: Mapping[str, str], body: bytes | None
+    ) -> AsyncGenerator[bytes, None]:
+        """Yield the origin's response to a fetch, or to the first request if there is no body."""
+        headers = {name: sent[name] for name in HEADERS if name in sent}
+        path, began_at = LIST_REFS if body is None else FETCH, self._size
+        lists_refs = body is None or is_listing(body)
         async with self._origins.open(self._url + path, headers, body) as response:
             if not response.content_type.startswith("application/x-git-upload-pack-"):
                 raise BadUpstreamResponse("it is not a Git repository with the smart HTTP protocol")
-            if path == LIST_REFS:  # a renamed repository redirects only this request
+            if body is None:  # a renamed repository redirects only this request
                 self._url = str(response.url).partition("?")[0].removesuffix("/info/refs")
-            to.content_type = response.content_type
-            await to.prepare(request)
             async for chunk in response.content.iter_chunked(PIECE):
                 self._size += len(chunk)
+                if lists_refs and self._size - began_at > LISTING_MAX:
+                    raise BadUpstreamResponse(f"its ref list exceeds {LISTING_MAX >> 20} MiB")
                 if self._size > self._size_max:
                     limit = f"{self._size_max >> 20} MiB"
                     raise OverLimit(f"it exceeds the size limit or free space of {limit}")
-                await to.write(chunk)
+                yield chunk
+
+
+def is_listing(body: bytes) -> bool:
+    """Whether a request of protocol version 2 lists refs."""
+    return body.startswith(b"command=ls-refs", 4)
+
+
+async def forward(
+    origins: Origins, url: str, headers: Mapping[str, str], body: bytes
+) -> AsyncGenerator[bytes, None]:
+    """Yield an origin's response to a client's fetch. Raises the errors of `Origins`."""
+    origin = _Relay(origins, url, SIZE_MAX)
+    async for _ in origin.send({"Git-Protocol": "version=2"}, None):
+        pass  # finds the current URL of a renamed repository
+    async with aclosing(origin.send(headers, body)) as chunks:
+        async for chunk in chunks:
+            yield chunk
 
 
 @asynccontextmanager

@@ -23,12 +23,13 @@ from cluster import ClusterError
 from hexhub.derived import table_scans
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, StorageFull, Unavailable
+from hexhub.formats import outbound_url
 from hexhub.formats.outbound_url import OutboundUrl
 from hexhub.mirror.sources import downloads, git_fetch, git_program, git_refs
 from hexhub.mirror.sources.git_copies import LocalCopies
 from hexhub.mirror.sources.git_program import GitFailed
 from hexhub.mirror.sources.git_relay import OverLimit, relay
-from hexhub.mirror.sources.origin import SIZE_MAX, TIME_MAX_S, Origins
+from hexhub.mirror.sources.origin import SIZE_MAX, TIME_MAX_S, Origins, slots_per_host
 from hexhub.schema import SourceRepository
 from hexhub.storage import open_referenced
 from hexhub.storage.spool import file_chunks, one_chunk
@@ -41,6 +42,7 @@ if TYPE_CHECKING:
 
 PACKS_MAX = 16
 CONCURRENCY = 4
+LISTINGS_MAX = 8
 ATTEMPTS_MAX = 3
 HISTORY_MAX = SIZE_MAX // 2
 """A larger repository is stored shallow. The other half of the limit is for its growth."""
@@ -79,7 +81,8 @@ class SourceRepositories:
         self.copies = copies
         self._settings = settings
         self._now = now
-        self._slots = asyncio.Semaphore(CONCURRENCY)
+        self._slots = slots_per_host(CONCURRENCY)
+        self._listings = slots_per_host(LISTINGS_MAX)
         self._changed: set[str] = set()
         """Locations whose running refresh has found new refs."""
         self.downloads = downloads.Downloads[SourceRepository](now)
@@ -119,6 +122,11 @@ class SourceRepositories:
             self.downloads.start(key, lambda: self._refresh(url, commit))
         )
 
+    def origin_of(self, row: SourceRepository) -> str:
+        """Return the URL from which a stored repository is fetched. Raises NotAllowed."""
+        with self._store.view() as view:
+            return _address(row, sources.require_allowed(view, outbound_url.parse(row.url)))
+
     async def open(self, row: SourceRepository) -> Path:
         """Return this node's copy of a repository. Raises Unavailable."""
         git_program.require_installed()  # a streamed response could only be aborted
@@ -150,9 +158,9 @@ class SourceRepositories:
         self, url: OutboundUrl, commit: str | None, size_max: int, *, shallow: bool
     ) -> SourceRepository:
         before, location = self.cached(url), url.without_git().location
-        address = f"{url.scheme}://{before.url.partition('://')[2]}" if before else url.url
+        address = _address(before, url) if before else url.url
         async with asyncio.timeout(TIME_MAX_S), relay(self._origins, address, size_max) as remote:
-            async with self.copies.staging() as staging:
+            async with self._listings[url.authority], self.copies.staging() as staging:
                 listing = await git_fetch.list_refs(staging, remote)
             if before is not None and before.listing == listing.digest and commit is None:
                 return before
@@ -186,7 +194,7 @@ class SourceRepositories:
                     "only one of the stored and the new copy has the history. An administrator can "
                     f"replace it: hexhub mirror source evict {before.url}"
                 )
-            async with self._slots, self.copies.staging() as staging:
+            async with self._slots[snapshot.url.authority], self.copies.staging() as staging:
                 row, indexed = await self._stage(staging, before, snapshot, fetch)
                 if row == before or await self._store.transact(
                     sources.record_repository, before, row
@@ -296,3 +304,8 @@ class SourceRepositories:
         """Stop the running git processes."""
         await self.downloads.close()
         await self.builds.close()
+
+
+def _address(row: SourceRepository, allowed: OutboundUrl) -> str:
+    """The source's scheme may have changed since the first fetch."""
+    return f"{allowed.scheme}://{row.url.partition('://')[2]}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Hashable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,12 +15,15 @@ from hexhub.derived import table_scans
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
 from hexhub.formats import build_downloads, outbound_url
-from hexhub.formats.build_downloads import Nif, PackageNifs
+from hexhub.formats.build_downloads import DownloadPlan, Nif
+from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.mirror.sources import git_scan
 from hexhub.mirror.sources.downloads import StillFetching
 from hexhub.mirror.sources.files import BATCH_MAX, SourceFiles
 from hexhub.mirror.sources.git_copies import LocalCopies
+from hexhub.mirror.sources.git_server import GitServer
 from hexhub.mirror.sources.origin import Origins
-from hexhub.mirror.sources.repositories import SourceRepositories
+from hexhub.mirror.sources.repositories import COMMIT, SourceRepositories
 from hexhub.schema import AllowedSource, SourceFile, SourceRepository
 from hexhub.storage import open_referenced
 from hexhub.task_runner import Task
@@ -32,7 +36,6 @@ if TYPE_CHECKING:
 
 UPKEEP_EVERY_S = 60.0
 PACKAGES_CACHED_MAX = 500
-CLIENTS_MAX = 32
 
 
 class Sources:
@@ -51,15 +54,14 @@ class Sources:
         self._store = store = node.store
         self._storage = storage
         self._settings = settings
-        self.origins = Origins(store, settings, marker)
+        self.origins = Origins(store, settings, marker, clock)
         self.files = SourceFiles(store, storage, spool, self.origins, clock.now)
         copies = LocalCopies(folder, store, storage, node.settings.disk_reserve, clock)
         self.repositories = SourceRepositories(
             store, storage, spool, self.origins, copies, settings, clock.now
         )
-        self.git_clients = asyncio.Semaphore(CLIENTS_MAX)
-        """Limits the git processes that serve clients."""
-        self._nifs: LRUCache[bytes, PackageNifs] = LRUCache(PACKAGES_CACHED_MAX)
+        self.git_server = GitServer(self.origins, clock)
+        self._plans: LRUCache[Hashable, DownloadPlan] = LRUCache(PACKAGES_CACHED_MAX)
         self._reading = asyncio.Lock()
         store.subscribe(self._changed)
 
@@ -68,18 +70,35 @@ class Sources:
             self.files.downloads.forget_failures()
             self.repositories.downloads.forget_failures()
 
-    async def nifs_of(self, tarball: bytes) -> PackageNifs:
-        """Return the NIFs of the stored Hex tarball that has this checksum."""
-        if tarball not in self._nifs:
+    async def plan_tarball(self, tarball: bytes) -> DownloadPlan:
+        """Return the downloads of the stored Hex tarball that has this checksum."""
+        if tarball not in self._plans:
             async with self._reading:  # a tarball is read into memory
                 data = await (await open_referenced(self._storage, tarball)).read()
                 try:
-                    self._nifs[tarball] = await asyncio.to_thread(build_downloads.read_nifs, data)
+                    self._plans[tarball] = await asyncio.to_thread(
+                        build_downloads.scan_tarball, data
+                    )
                 except Malformed as error:
                     raise BadUpstreamResponse(f"the package cannot be read: {error}") from None
-        return self._nifs[tarball]
+        return self._plans[tarball]
 
-    async def nif(self, package: PackageNifs, nif: Nif) -> SourceFile:
+    async def plan_commit(self, url: OutboundUrl, commit: str, directory: str) -> DownloadPlan:
+        """Return the downloads of a stored Git dependency. Raises NotAllowed, NotFound."""
+        repositories, row = self.repositories, self.repositories.cached(url)
+        if not (row and COMMIT.fullmatch(commit) and await repositories.has_commit(row, commit)):
+            raise NotFound(f"the hub has not stored this commit of {url.location}")
+        origin = repositories.origin_of(row)
+        if (key := (origin, commit, directory)) not in self._plans:
+            folder = await repositories.open(row)
+            async with self._reading:
+                try:
+                    self._plans[key] = await git_scan.scan(folder, commit, origin, directory)
+                except Malformed as error:
+                    raise BadUpstreamResponse(f"the package cannot be read: {error}") from None
+        return self._plans[key]
+
+    async def nif(self, package: DownloadPlan, nif: Nif) -> SourceFile:
         """Return an archive that matches its package's checksum, from any URL that it may have."""
         urls = package.urls_of(nif)
         if not urls:

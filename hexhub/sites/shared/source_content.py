@@ -12,9 +12,10 @@ from hexhub.domain.operations import sources
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import Invalid, Malformed, NotFound
 from hexhub.formats import outbound_url, resource_path
-from hexhub.formats.build_downloads import PackageNifs
+from hexhub.formats.build_downloads import DownloadPlan
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, AllowedSource, SourceFile, SourceRepository
+from hexhub.schema import PUBLIC, AllowedSource, Organization, SourceFile, SourceRepository
+from hexhub.sites.shared.projects_locks import WHOLE_HUB
 
 
 async def allow(hub: Hub, origin: Origin, text: str) -> AllowedSource:
@@ -61,19 +62,32 @@ def list_content(view: View) -> list[dict[str, Any]]:
     return found
 
 
-async def package_nifs(hub: Hub, name: str, version: str, *, may_read_hosted: bool) -> PackageNifs:
-    """Return the NIFs of a release in the public repository. Raises NotFound, RefusedByRule."""
+def parse_package(hub: Hub, text: str) -> tuple[str, str]:
+    """Parse `NAME` or `REPOSITORY:NAME`. Older members reject the latter as an invalid name."""
+    repository, _, name = text.rpartition(":")
+    with hub.store.view() as view:
+        is_alias = repository == WHOLE_HUB and view.get(Organization, WHOLE_HUB) is None
+    return PUBLIC if is_alias or not repository else repository, name
+
+
+async def plan_release(
+    hub: Hub, repository: str, name: str, version: str, *, may_read_hosted: bool
+) -> DownloadPlan:
+    """Return the downloads of a release that the caller may read. Raises NotFound, RefusedByRule."""
     resource = resource_path.parse(f"tarballs/{name}-{version}.tar")
-    if resource is None or resource.name != name:
+    if resource is None or resource.name != name or len(repository) > resource_path.NAME_MAX:
         raise NotFound
-    mirror = hub.mirror
-    if may_read_hosted and hub.source_of(PUBLIC, name) is PackageSource.HOSTED:
+    upstream = hub.upstreams.get(repository)
+    mirror = upstream.mirror if upstream else hub.mirror if repository == PUBLIC else None
+    if may_read_hosted and (
+        mirror is None or hub.source_of(repository, name) is PackageSource.HOSTED
+    ):
         with hub.store.view() as view:
-            release = packages.get_release(view, PUBLIC, name, version)
+            release = packages.get_release(view, repository, name, version)
         if release is not None:
-            return await hub.sources.nifs_of(release.outer_checksum)
+            return await hub.sources.plan_tarball(release.outer_checksum)
     if mirror is None:
         raise NotFound(f"{name} {version} is not on this hub")
     row = (await mirror.tarball(name, version)).row
     await mirror.require_stored(row)
-    return await hub.sources.nifs_of(row.checksum)
+    return await hub.sources.plan_tarball(row.checksum)

@@ -4,7 +4,8 @@ import asyncio
 
 import pytest
 
-from hexhub.mirror.sources import git_fetch
+from hexhub.mirror.sources import git_fetch, git_relay
+from tests.hexhub.mirror.sources.world import with_source
 from tests.support.origins import IDENTITY
 
 
@@ -62,6 +63,44 @@ async def fetch_a_force_pushed_branch(developer):
     await developer.git("checkout", "origin/trunk")
 
 
+def propose(developer):
+    """Return a commit that only a pull request's ref reaches."""
+    commit = developer.origin.commit({"file": b"proposed"})
+    developer.origin.git("update-ref", "refs/pull/7/head", commit)
+    developer.origin.git("reset", "--hard", "HEAD~")
+    return commit
+
+
+async def fetch_a_pull_request(developer):
+    propose(developer)
+    await developer.git("fetch", "origin", "pull/7/head")
+    await developer.git("checkout", "FETCH_HEAD")
+
+
+async def fetch_a_commit_that_no_branch_reaches(developer, *options):
+    commit = propose(developer)
+    await developer.git("fetch", *options, "origin", commit)
+    await developer.git("checkout", commit)
+
+
+async def fetch_such_a_commit_with_a_depth(developer):
+    await fetch_a_commit_that_no_branch_reaches(developer, "--depth=1")
+
+
+async def fetch_such_a_commit_with_a_compressed_request(developer):
+    for number in range(40):  # Git compresses a request with this many commits
+        await developer.git("commit", "--allow-empty", f"--message={number}")
+    await fetch_a_commit_that_no_branch_reaches(developer)
+
+
+async def fetch_such_a_commit_after_a_rename(developer):
+    redirects, name = developer.world.origin.redirects, developer.name
+    renamed = developer.origin.folder.rename(developer.origin.folder.with_name(f"new-{name}"))
+    developer.origin.folder = renamed
+    redirects[f"/acme/{name}.git/info/refs"] = f"/acme/new-{name}/info/refs?service=git-upload-pack"
+    await fetch_a_commit_that_no_branch_reaches(developer)
+
+
 @pytest.mark.parametrize(
     "scenario",
     [
@@ -70,6 +109,11 @@ async def fetch_a_force_pushed_branch(developer):
         fetch_a_moved_tag,
         fetch_a_new_commit_by_id,
         fetch_a_force_pushed_branch,
+        fetch_a_pull_request,
+        fetch_a_commit_that_no_branch_reaches,
+        fetch_such_a_commit_with_a_depth,
+        fetch_such_a_commit_with_a_compressed_request,
+        fetch_such_a_commit_after_a_rename,
     ],
 )
 async def test_git_checks_out_the_same_file(world, scenario):
@@ -80,6 +124,29 @@ async def test_git_checks_out_the_same_file(world, scenario):
         await scenario(developer)
         results.append(await developer.git("show", "HEAD:file"))
     assert results[0] == results[1] != "first"
+
+
+async def test_a_relayed_commit_is_not_stored_and_fails_without_its_origin(world):
+    developer = Developer(world, "lib")
+    await developer.clone(with_hub=True)
+    commit = propose(developer)
+    await developer.git("fetch", "origin", commit)
+    world.origin.statuses["/"] = 404
+    await world.git("clone", developer.url, "second")
+    assert "not our ref" in await world.git("-C", "second", "fetch", "origin", commit, check=False)
+
+
+async def test_stored_refs_are_listed_if_the_origin_hangs_on_pull_requests(world, monkeypatch):
+    async def hanging(*_):
+        await asyncio.Event().wait()
+        yield b""
+
+    developer = Developer(world, "lib")
+    await developer.clone(with_hub=True)
+    monkeypatch.setattr(git_relay, "forward", hanging)
+    world.hub.clock.timings.git_relay_wait_s = 0
+    await developer.git("fetch", "origin", "+refs/pull/*/head:refs/remotes/pr/*", "trunk:fetched")
+    assert await developer.git("rev-parse", "fetched") == developer.first
 
 
 async def test_a_listing_does_not_reuse_one_that_began_before_a_push(world, monkeypatch):
@@ -118,3 +185,38 @@ async def test_lfs_requests_go_to_the_origin_of_an_allowed_source(world):
         (307, f"{lfs}/locks?path=a%20b"),
     ]
     assert (await world.hub.nobody.post(batch("other"), {})).status == 403
+
+
+async def test_lfs_requests_for_a_similar_name_go_to_the_origin(world):
+    world.origin.repository("other/lib").commit({"a": b""})
+    await world.run("mirror", "source", "add", f"{world.origin.url}/other/lib")
+    await world.git("ls-remote", world.url("other/lib"))
+    response = await world.get("other/lib-pro.git/info/lfs/locks")
+    assert response.headers["Location"] == f"{world.origin.url}/other/lib-pro.git/info/lfs/locks"
+
+
+async def test_a_closed_hub_relays_without_the_credentials_of_its_client(tmp_path):
+    async with with_source(tmp_path, anonymous_read="false") as world:
+        developer, mara = Developer(world, "lib"), await world.hub.user("mara")
+        commit, path = propose(developer), f"/sources/{world.origin.host}/acme/lib.git"
+        assert (await mara.get(f"{path}/info/refs?service=git-upload-pack")).status == 200
+        want = f"0032want {commit}\n00000009done\n".encode()
+        assert (await world.hub.nobody.post(f"{path}/git-upload-pack", data=want)).status == 401
+        request = {
+            "data": want,
+            "headers": {"Content-Type": "application/x-git-upload-pack-request"},
+        }
+        assert b"PACK" in (await mara.post(f"{path}/git-upload-pack", **request)).body
+        assert not any("Authorization" in each for each in world.origin.headers)
+
+
+async def test_a_repository_that_becomes_private_goes_to_its_origin_once_evicted(world):
+    developer = Developer(world, "lib")
+    await developer.clone(with_hub=True)
+    (world.folder / ".netrc").write_text("machine 127.0.0.1 login mara password secret")
+    world.origin.private = ("/acme/lib",)
+    commit = developer.origin.commit({"file": b"private"})
+    await world.git("clone", developer.url, "build")  # a forge reports a deletion in the same way
+    await world.run("mirror", "source", "evict", developer.url)
+    await developer.git("pull")
+    assert await developer.git("rev-parse", "HEAD") == commit

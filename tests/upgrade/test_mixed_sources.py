@@ -1,0 +1,29 @@
+"""The current command prefetches a Git dependency through a 0.4.0 member."""
+
+import json
+from contextlib import ExitStack
+
+from tests.support.node import ROOT, RunningNode
+from tests.support.origins import Origin
+from tests.upgrade import releases
+
+
+def test_an_older_member_caches_the_commit_and_is_reported_as_not_scanning(tmp_path):
+    with ExitStack() as stack:
+        origin = stack.enter_context(Origin(tmp_path / "origin").serve())
+        commit = origin.repository("acme/lib").commit({"a": b""})
+        node = RunningNode(tmp_path, {}, root=releases.check_out(releases.FIFTH))
+        stack.callback(node.stop)
+        node.command("mirror", "source", "add", f"{origin.url}/acme")
+        lock = tmp_path / "mix.lock"
+        lock.write_text(f'%{{"lib": {{:git, "{origin.url}/acme/lib.git", "{commit}", []}}}}')
+        node.create_user("mara")
+        node.operator("POST", "/users/mara/admin", admin=True)
+        node.environment["HEXHUB_API_KEY"] = node.create_key("mara", "admin")
+        node.root = ROOT
+
+        output = node.command("--hub", node.url, "mirror", "add", "--lock", str(lock), "--json")
+
+        rows = json.loads(output)["files"]
+        assert [each["status"] for each in rows] == ["fetched", "external"]
+        assert "upgrade every member" in rows[1]["reason"]
