@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -96,9 +97,16 @@ class ConnectionManager:
 
     async def run(self) -> None:
         """Reconnect to disconnected members until canceled."""
-        loop = asyncio.get_running_loop()
+        loop, changed = asyncio.get_running_loop(), asyncio.Event()
+
+        def wake() -> None:
+            with suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(changed.set)
+
+        self._raft.on_disconnect = wake
         try:
             while True:
+                changed.clear()
                 neighbors = self._raft.neighbors
                 for member in self._tries.keys() - neighbors:
                     task = self._tries[member].task
@@ -106,7 +114,12 @@ class ConnectionManager:
                         del self._tries[member]
                 for member in neighbors:
                     self._ensure_connected(member, loop.time())
-                await asyncio.sleep(POLL_SECONDS)
+                if self._tries:
+                    await asyncio.sleep(POLL_SECONDS)
+                else:
+                    await changed.wait()
+                    # A replaced connection ends just before its successor is registered.
+                    await asyncio.sleep(POLL_SECONDS / 2)
         finally:
             tasks = [one.task for one in self._tries.values() if one.task is not None]
             for task in tasks:

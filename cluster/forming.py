@@ -62,13 +62,15 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
             node.waits_for = reason
         elif clusters:
             (member,) = clusters
+            reported = node.waits_for
             node.waits_for = f"the data of the cluster at {format_address(member)}"
             try:
                 await node.join(member)
                 return
             except (ClusterError, OSError, TimeoutError) as error:
                 node.waits_for = f"the cluster at {format_address(member)}: {error}"
-                log.warning("failed to join the cluster: %s", error)
+                if not reported.endswith(f": {error}"):
+                    log.warning("failed to join the cluster: %s", error)
         elif settings.replica:
             node.waits_for = "a cluster to join as a replica"
         elif len(names := sorted({name, *fresh})) < expect or name in fresh:

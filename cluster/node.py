@@ -60,6 +60,7 @@ log = logging.getLogger(__name__)
 
 READY_SECONDS = 60.0
 WATCH_SECONDS = 0.25
+HEALTHY_WATCH_FACTOR = 4
 LOST_SECONDS = 3.0
 KNOWN_SECONDS = 3.0
 EMPTY, CONTACT = "empty", "contact"
@@ -529,7 +530,8 @@ class Node:
         found = {}
         addresses = {(p.host, p.port) for p in await discovery.peers() if p.port}
         addresses |= {at for one in self.raft.others if (at := self._book.addresses.get(one))}
-        for address in addresses - {self._at}:
+        connected = {self._book.addresses.get(one) for one in self.raft.peers.reachable()}
+        for address in addresses - connected - {self._at}:
             with suppress(OSError, TimeoutError, LinkRefused):
                 peer, _ = await self._require_membership().query_state(address)
                 if resync.is_unrelated_restore(peer, cluster):
@@ -899,8 +901,10 @@ class Node:
     async def _watch(self, raft: Raft) -> None:
         """Maintenance loop: joining, removal, replica expiry, versions and draining."""
         lost_since = outside_at = self._loop.time()
+        healthy = False
         while True:
-            await asyncio.sleep(WATCH_SECONDS)
+            await asyncio.sleep(WATCH_SECONDS * (HEALTHY_WATCH_FACTOR if healthy else 1))
+            healthy = self._is_healthy(raft)
             now = self._loop.time()
             with suppress(OSError):  # repeated later
                 await self._watch_history(raft)
@@ -931,6 +935,15 @@ class Node:
             ):
                 lost_since = now
                 await self._check_removal(raft)
+
+    def _is_healthy(self, raft: Raft) -> bool:
+        return (
+            raft.quorum
+            and raft.standing
+            and raft.neighbors <= raft.peers.reachable()
+            and not (self.drained or self.removed or self._resync)
+            and self.store.entry_version >= log_entries.automatic_version(log_entries.VERSION)
+        )
 
     async def _watch_history(self, raft: Raft) -> None:
         if self._resync is not None and raft.lease_valid:

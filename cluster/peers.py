@@ -20,6 +20,11 @@ from typing import Final, Protocol
 from cluster.messages import Message
 
 PING_SECONDS: Final = 0.1
+PING_EARLY_SECONDS: Final = 0.04
+"""An idle member pings this much sooner if it is awake, so that its pings follow the heartbeats."""
+FOLLOWER_PING_SECONDS: Final = 0.3
+"""Between idle followers. Their pings count only as pre-votes, which need a missing leader."""
+HEARTBEAT_LATE_SECONDS: Final = 0.15
 REACHABLE_SECONDS: Final = 1.0
 LEASE_SECONDS: Final = 1.0
 EVIDENCE_SECONDS: Final = 0.5
@@ -110,6 +115,8 @@ class Peers:
         # when the leader last reported its reachable peers, and their applied indexes
         self._leader_report: tuple[float, dict[str, int]] = (-9.0, {})
         self._voters_pinged_at = self._replicas_pinged_at = -1.0
+        self._followers_pinged_at = -1.0
+        self._response_wanted_since = -1.0
         self._announced_applied = 0
         # responses to requests of an earlier process must not match (C12)
         self._seq = random.getrandbits(48)
@@ -171,7 +178,8 @@ class Peers:
         return self.reachable() | (self._raft.others | self._raft.replicas).intersection(reported)
 
     def responded_since(self, since: float) -> frozenset[str]:
-        """The peers that responded to a ping sent after `since`."""
+        """The peers that responded to a ping sent after `since`. The next ping goes to all."""
+        self._response_wanted_since = max(since, self._response_wanted_since)
         return frozenset(
             member for member, sent in list(self._last_response.items()) if sent >= since
         )
@@ -210,14 +218,28 @@ class Peers:
         """Record a heartbeat from the leader."""
         self._heartbeat_at = self._clock()
 
-    def tick(self) -> None:
+    def has_requests(self) -> bool:
+        """Whether a read index or a revocation is pending."""
+        return bool(
+            self._pending_reads
+            or self._pending_revocations
+            or self._forwarded
+            or self._awaiting_apply
+        )
+
+    def seconds_until_heartbeat_is_late(self) -> float:
+        """On a follower. It is negative while the leader is silent."""
+        return self._heartbeat_at + HEARTBEAT_LATE_SECONDS - self._clock()
+
+    def tick(self, *, idle: bool = False) -> None:
         """Send pings and the applied index, and complete or expire pending requests."""
         now, raft = self._clock(), self._raft
         self._track_leadership(now)
-        if now - self._voters_pinged_at >= PING_SECONDS:
+        interval = PING_SECONDS - PING_EARLY_SECONDS if idle else PING_SECONDS
+        if now - self._voters_pinged_at >= interval:
             self._voters_pinged_at = now
-            self._ping(raft.others, now)
-        if now - self._replicas_pinged_at >= PING_SECONDS:  # a read index triggers no ping to them
+            self._ping(self._voters_to_ping(now, idle=idle), now)
+        if now - self._replicas_pinged_at >= interval:  # a read index triggers no ping to them
             self._replicas_pinged_at = now
             self._ping(raft.neighbors - raft.others, now)
         if raft.applied != self._announced_applied:
@@ -353,6 +375,14 @@ class Peers:
             until = now + (EVIDENCE_SECONDS + LEASE_SECONDS) * CLOCK_MARGIN
             self._lease_expiry = dict.fromkeys(raft.known, until)
             self._last_lease_expiry = until if self._lease_expiry else -1.0
+
+    def _voters_to_ping(self, now: float, *, idle: bool) -> frozenset[str]:
+        raft, last = self._raft, self._followers_pinged_at
+        can_skip = idle and not raft.leading and last > self._response_wanted_since
+        if can_skip and now - last < FOLLOWER_PING_SECONDS - PING_EARLY_SECONDS:
+            return raft.others & {raft.leader}
+        self._followers_pinged_at = now
+        return raft.others
 
     def _ping(self, members: frozenset[str], now: float) -> None:
         for member in sorted(members):

@@ -31,6 +31,7 @@ PYSYNCOBJ = "0.3.17"
 if pysyncobj.version.VERSION != PYSYNCOBJ:
     raise ImportError(f"PySyncObj {PYSYNCOBJ} is needed, found {pysyncobj.version.VERSION}")
 
+HEARTBEAT_SECONDS = 0.1
 _DEFINITE = {
     FAIL_REASON.QUEUE_FULL,
     FAIL_REASON.MISSING_LEADER,
@@ -297,6 +298,11 @@ class Core(SyncObj):  # type: ignore[misc]
         """Whether it would start an election in the next tick."""
         return not self.leads and self._SyncObj__raftElectionDeadline < now
 
+    def seconds_to_heartbeat(self, now: float) -> float:
+        """On the leader, the time from the end of the next tick to the heartbeat after it."""
+        remaining: float = self._SyncObj__newAppendEntriesTime - now
+        return remaining if remaining >= 0 else HEARTBEAT_SECONDS
+
     def postpone_election(self, until: float) -> None:
         """Move the election deadline to `until`."""
         self._SyncObj__raftElectionDeadline = until
@@ -329,7 +335,7 @@ def _conf(journal: Journal) -> SyncObjConf:
         appendEntriesBatchSizeBytes=2 << 20,
         raftMinTimeout=0.5,
         raftMaxTimeout=1.0,
-        appendEntriesPeriod=0.1,
+        appendEntriesPeriod=HEARTBEAT_SECONDS,
         leaderFallbackTimeout=1.5,
         connectionTimeout=2.0,
         connectionRetryTime=0.5,

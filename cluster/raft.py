@@ -37,6 +37,8 @@ from cluster.state_machine import Applied
 log = logging.getLogger(__name__)
 
 TICK_SECONDS = 0.05
+"""The longest wait for an event, unless the member is idle and knows when its next work is due."""
+ALONE_TICKS = 4
 ELECTION_DELAY_SECONDS = 0.05
 SOLE_VOTER_LEASE_SECONDS = 0.3
 RETRY_SNAPSHOT_SECONDS = 60.0
@@ -127,6 +129,8 @@ class Raft:
         self._scheduled: deque[Callable[[], None]] = deque()
         self._links: deque[Link] = deque()  # after the handshake, not yet used by the tick thread
         self._stopping = False
+        self.on_disconnect: Callable[[], None] = lambda: None
+        """Called on the tick thread when a connection has ended or the members have changed."""
         self.stalled = False
         """Whether the disk is read-only. This member then pauses."""
         self.suspended = False
@@ -433,6 +437,7 @@ class Raft:
         self._feed.reset(member)
         # a restarted transfer must begin with its first piece (M2)
         self.snapshots.cancelTransmisstion(Member(member))
+        self.on_disconnect()
 
     def receive(self, member: str, frame: bytes) -> None:
         """Handle a frame of a member. Raises LinkRefused when it is not valid."""
@@ -530,14 +535,37 @@ class Raft:
         return None
 
     def _create_connections(self) -> RaftConnections:
-        return RaftConnections(
+        connections = RaftConnections(
             self._core._poller, connected=self.connected, ended=self.ended, receive=self.receive
         )
+        connections.can_hold = self._is_idle
+        return connections
+
+    def _is_idle(self) -> bool:
+        """Whether only heartbeats and pings are exchanged, and the leader's are on time."""
+        return (
+            self.applied == self.journal.last_index
+            and not self.peers.has_requests()
+            and (self.leading or self.peers.seconds_until_heartbeat_is_late() > 0)
+            and self.snapshots.idle
+            and not (self._snapshot_requests or self.snapshots.sending or self.snapshots.moving)
+            and self._compaction is None
+        )
+
+    def _wait_seconds(self) -> float:
+        """How long the next tick may wait for an event."""
+        if not self._is_idle():
+            return TICK_SECONDS
+        if self.alone:
+            return ALONE_TICKS * TICK_SECONDS
+        if self.leading:
+            return self._core.seconds_to_heartbeat(self._clock())
+        return max(0.0, self.peers.seconds_until_heartbeat_is_late())
 
     def _run(self) -> None:
         try:
             while not self._stopping:
-                self.tick(TICK_SECONDS)
+                self.tick(self._wait_seconds())
             self.journal.sync()
         except DiskReadOnly as error:
             if not self._stopping:
@@ -590,6 +618,7 @@ class Raft:
         for member in before.tracked - current.tracked:
             self.peers.forget(member)
             self.contact.forget(member)
+        self.on_disconnect()
         self._on_members(None)
 
     def _postpone_election(self) -> None:
@@ -617,7 +646,9 @@ class Raft:
         connected = [one for one in replicas if self.replicates_to(one)]
         self._feed.tick(connected, self.term, self.applied)
         peers = self.peers
-        peers.tick()
+        peers.tick(idle=self._is_idle())
+        if isinstance(self.carrier, RaftConnections):
+            self.carrier.flush()
         if self.alone:
             return
         self._quorum = peers.quorum()

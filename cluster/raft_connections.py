@@ -27,6 +27,8 @@ BROKEN: Final = 4
 READ_BYTES_MAX: Final = 4 << 20
 """Bytes read from one connection before the next one is served."""
 RECEIVE_BYTES: Final = 256 << 10
+SMALL_BYTES: Final = 1024
+"""Heartbeats, pings and their responses are smaller."""
 PARTS_MAX: Final = 64
 SILENT_SECONDS: Final = 2.0
 STALL_SECONDS: Final = 0.3
@@ -67,16 +69,24 @@ class RaftConnection:
         self._writing = False
         poller.subscribe(self._socket.fileno(), self._event, READABLE | BROKEN)
 
-    def send(self, content: bytes) -> bool:
-        """Queue a frame for sending. Returns False when the connection is closed."""
+    def send(self, content: bytes, *, hold: bool = False) -> bool:
+        """Queue a frame for sending. Returns False when the connection is closed.
+
+        With `hold`, it is written with the next frame, or by `flush`.
+        """
         if not self.open:
             return False
         frame = self._seal.seal(content)
         self._out.append(memoryview(frame))
         self.backlog += len(frame)
-        if not self._writing:
-            self._flush()
+        if not hold:
+            self.flush()
         return self.open
+
+    def flush(self) -> None:
+        """Write the held frames."""
+        if self._out and not self._writing:
+            self._flush()
 
     def end(self) -> None:
         """Close the connection. `on_end` is called only once."""
@@ -137,6 +147,8 @@ class RaftConnection:
                     break
                 self._in += chunk
                 received += len(chunk)
+                if len(chunk) < SMALL_BYTES:
+                    break  # the poller reports anything that follows
         except BlockingIOError:
             pass
         except OSError as error:
@@ -191,6 +203,8 @@ class RaftConnections:
         self._receive = receive
         self._connections: dict[str, RaftConnection] = {}
         self._checked_at = time.monotonic()
+        self.can_hold: Callable[[], bool] = lambda: False
+        """Whether small frames may wait for `flush`. Each write wakes the peer's thread."""
 
     def adopt(self, link: Link) -> None:
         """Register an authenticated connection, replacing any older one to that member."""
@@ -208,7 +222,13 @@ class RaftConnections:
     def send(self, member: str, content: bytes) -> bool:
         """Queue a frame for a member. Return False if there is no open connection."""
         connection = self._connections.get(member)
-        return connection is not None and connection.send(content)
+        hold = len(content) < SMALL_BYTES and self.can_hold()
+        return connection is not None and connection.send(content, hold=hold)
+
+    def flush(self) -> None:
+        """Write the held frames of all connections."""
+        for connection in list(self._connections.values()):
+            connection.flush()
 
     def backlog(self, member: str) -> int:
         """The number of bytes queued for a member that the kernel has not accepted yet."""
@@ -222,6 +242,7 @@ class RaftConnections:
     def drop(self, member: str) -> None:
         """Close the connection to a member, if there is one."""
         if (connection := self._connections.get(member)) is not None:
+            connection.flush()
             connection.end()
 
     def end_silent(self) -> None:
@@ -243,8 +264,8 @@ class RaftConnections:
 
     def close(self) -> None:
         """Close the connections to all members."""
-        for connection in list(self._connections.values()):
-            connection.end()
+        for member in list(self._connections):
+            self.drop(member)
 
     def _on_end(self, member: str, connection: RaftConnection) -> None:
         if self._connections.get(member) is connection:

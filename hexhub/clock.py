@@ -33,6 +33,13 @@ class Clock:
         """The current time in UTC. Unlike `monotonic`, it can jump."""
         return utc_now()
 
+    def align(self, interval_s: float) -> float:
+        """Round a pause of a second or more to end on a whole second, so that timers share a wakeup."""
+        if interval_s < 1:
+            return interval_s
+        now = self.monotonic()
+        return round(now + interval_s) - now
+
     async def sleep(self, seconds: float, *, wake: asyncio.Event | None = None) -> None:
         """Pause for this long, or until `wake` is set."""
         if wake is None:

@@ -189,7 +189,7 @@ class TaskRunner:
             if status.standby:
                 # The run stays due, so that frequent elections cannot postpone it indefinitely.
                 status.consecutive_failures = 0
-                delay = min(task.interval_s or LEADER_POLL_S, LEADER_POLL_S)
+                delay = self.clock.align(min(task.interval_s or LEADER_POLL_S, LEADER_POLL_S))
             elif not await self.run_once(task):
                 # `wake` may shorten the backoff, but must not turn a failure into a busy loop.
                 shortest = task.retry_delay_s(1)
@@ -198,7 +198,7 @@ class TaskRunner:
             elif task.interval_s is None:
                 return
             else:
-                delay = task.interval_s
+                delay = self.clock.align(task.interval_s)
 
     def _runs_here(self, task: Task) -> bool:
         if not self._is_allowed(task):

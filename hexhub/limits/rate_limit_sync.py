@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from cluster import ClusterError
-from hexhub.limits.rate_limits import Limits, MemberCounts
+from hexhub.limits.rate_limits import WINDOW_S, Limits, MemberCounts
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 
 SERVICE = "limits"
 SYNC_INTERVAL_S = 1.0
+REPEATS = WINDOW_S / SYNC_INTERVAL_S
+"""Unchanged counts are repeated while they apply, because a restarted member has lost them."""
+KEEPALIVE_RUNS = 10
 SILENT_S = 30.0
 """A stream on which a member sends nothing for this long is closed."""
 
@@ -38,19 +41,31 @@ class LimitExchange:
         self._members = members
         self._limits = limits
         self._senders: dict[str, asyncio.Task[None]] = {}
+        self._counts: MemberCounts | None = None
+        self._unchanged_runs = 0
+        self._due = asyncio.Event()
         streams.serve(SERVICE, self._listen)
 
     def task(self) -> Task:
         """Return the task that exchanges rate limit counts with every reachable member."""
         return Task(
             "rate_limit_sync",
-            self._connect,
+            self._step,
             SYNC_INTERVAL_S,
             initial_delay_s=0,
             resources=self._closing_streams,
         )
 
-    async def _connect(self) -> None:
+    async def _step(self) -> None:
+        counts = self._limits.own_counts()
+        self._unchanged_runs = self._unchanged_runs + 1 if counts == self._counts else 0
+        self._counts = counts
+        if self._unchanged_runs <= REPEATS or self._unchanged_runs % KEEPALIVE_RUNS == 0:
+            due, self._due = self._due, asyncio.Event()
+            due.set()
+        self._connect()
+
+    def _connect(self) -> None:
         members = self._members()
         others = {member.name for member in members if member.reachable} - {self._me}
         replicas = {member.name for member in members if member.replica}
@@ -77,8 +92,9 @@ class LimitExchange:
         with suppress(OSError, TimeoutError, ClusterError):
             async with self._streams.open(member, SERVICE) as (_, writer):
                 while True:
-                    await writer.write(msgspec.msgpack.encode(self._limits.own_counts()))
-                    await asyncio.sleep(SYNC_INTERVAL_S)
+                    due = self._due
+                    await writer.write(msgspec.msgpack.encode(self._counts))
+                    await due.wait()
 
     async def _listen(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
         try:

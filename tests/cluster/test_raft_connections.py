@@ -137,3 +137,19 @@ def test_who_hangs_up_is_gone(ends: Ends) -> None:
     ends.other.close()
     ends.poll(2)
     assert ends.events[-1] == "ended 1/b"
+
+
+@pytest.mark.parametrize("trigger", ["flush", "large frame", "close"])
+def test_held_frames_are_written_in_order(ends: Ends, trigger: str) -> None:
+    ends.wires.can_hold = lambda: True
+    assert ends.wires.send("1/b", b"ping")
+    assert ends.wires.send("1/b", b"pong")
+    held = ends.wires.backlog("1/b")
+    assert held == 2 * 24
+    if trigger == "large frame":
+        ends.wires.send("1/b", bytes(2000))
+    else:
+        getattr(ends.wires, trigger)()
+    assert ends.wires.backlog("1/b") == 0
+    sealed = ends.read(held)
+    assert [ends.theirs.open(each) for each in (sealed[4:24], sealed[28:])] == [b"ping", b"pong"]

@@ -48,6 +48,10 @@ class ManualClock(Clock):
     def monotonic(self):
         return (self._stopped_at or time.monotonic()) + self._advanced_s
 
+    def align(self, interval_s):
+        """Tests advance the time by exact intervals."""
+        return interval_s
+
     def now(self):
         return datetime.fromtimestamp(self.timestamp(), UTC)
 

@@ -13,8 +13,8 @@ import pytest
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import networks
 from hexhub.formats.rate_limits import RateLimits
-from hexhub.limits.rate_limit_sync import LimitExchange
-from hexhub.limits.rate_limits import Limits, MemberCounts
+from hexhub.limits.rate_limit_sync import SILENT_S, SYNC_INTERVAL_S, LimitExchange
+from hexhub.limits.rate_limits import WINDOW_S, Limits, MemberCounts
 from hexhub.task_runner import TaskRunner
 from tests.hexhub.hubs import TestHub
 
@@ -117,6 +117,32 @@ async def test_members_keep_telling(hub: TestHub, limits: list[Limits]) -> None:
             await heard.wait()
 
     assert remaining(two, hub) == 3
+
+
+async def test_counts_are_sent_every_second_only_while_they_apply(hub, limits) -> None:
+    both: dict[str, Streams] = {}
+    received = []
+    limits[1].update_peer_counts = lambda member, counts: received.append(counts)
+    members = (Member("one"), Member("two"))
+    sender, _ = (
+        LimitExchange(Streams(name, both), name, lambda: members, counted).task()
+        for name, counted in zip(("one", "two"), limits, strict=True)
+    )
+
+    async def run(times):
+        received.clear()
+        for _ in range(times):
+            await sender.step()
+            for _ in range(10):
+                await asyncio.sleep(0)
+
+    async with sender.resources():
+        await run(WINDOW_S + 10)
+        await run(int(SILENT_S / SYNC_INTERVAL_S))
+        assert len(received) == 3
+        remaining(limits[0], hub)
+        await run(WINDOW_S)
+        assert received == [limits[0].own_counts()] * WINDOW_S
 
 
 async def test_a_blocked_peer_gets_no_kept_answer_either(hub: TestHub) -> None:
