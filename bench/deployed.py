@@ -3,8 +3,8 @@
     python -m bench.deployed [--seconds 2] [--rounds 3] [--only GROUP...]
 
 Needs wrk, nginx, haproxy, traefik and minio. Each server is one process that logs every request.
-Rounds alternate between the servers, and figures are medians. CPU time is that of the server
-alone, without the load generator or the proxy in front.
+Each round measures all rows of a group on both servers, and figures are medians. CPU time is that
+of the server alone, without the load generator or the proxy in front.
 """
 
 from __future__ import annotations
@@ -63,6 +63,17 @@ def requests(
     return made
 
 
+@dataclass(frozen=True)
+class Row:
+    """One comparison. Its servers run until the end of its group."""
+
+    name: str
+    node: BenchNode
+    peer: BenchNode
+    load: list[Request]
+    peer_load: list[Request] | None = None
+
+
 @dataclass
 class Bench:
     """Starts the servers of one group of measurements, and compares them."""
@@ -92,30 +103,22 @@ class Bench:
             nginx.serving(root / "nginx", f"root {root}; sendfile off; {directives}", real_ip)
         )
 
-    def compare(
-        self,
-        name: str,
-        node: BenchNode,
-        peer: BenchNode,
-        load: list[Request],
-        peer_load: list[Request] | None = None,
-    ) -> list[str]:
-        """One row of the table."""
-        sides = [
-            (node, wrk.script(self.folder / "node.lua", load)),
-            (peer, wrk.script(self.folder / "peer.lua", peer_load or load)),
-        ]
-        wrk.replay(*sides[0], self.seconds)  # fills the response cache
-        rounds = [[wrk.replay(*side, self.seconds) for side in sides] for _ in range(self.rounds)]
-        ours, theirs = (statistics.median(side) for side in zip(*rounds, strict=True))
-        ratio = statistics.median(other / one for one, other in rounds)
-        return [
-            name,
-            f"{1 / ours:,.0f}",
-            f"{ours * 1e6:.1f}",
-            f"{theirs * 1e6:.1f}",
-            f"{ratio:.2f}",
-        ]
+    def compare(self, rows: Sequence[Row]) -> Iterator[list[str]]:
+        """Measure every row once per round, so that a slow period affects all rows alike."""
+        results: list[list[list[float]]] = [[] for _ in rows]
+        for _ in range(self.rounds):
+            for row, rounds in zip(rows, results, strict=True):
+                sides = [
+                    (row.node, wrk.script(self.folder / "node.lua", row.load)),
+                    (row.peer, wrk.script(self.folder / "peer.lua", row.peer_load or row.load)),
+                ]
+                wrk.replay(*sides[0], self.seconds)  # fills the response cache
+                rounds.append([wrk.replay(*side, self.seconds) for side in sides])
+        for row, rounds in zip(rows, results, strict=True):
+            ours, theirs = (statistics.median(side) for side in zip(*rounds, strict=True))
+            ratio = statistics.median(other / one for one, other in rounds)
+            times = f"{ours * 1e6:.1f}", f"{theirs * 1e6:.1f}"
+            yield [row.name, f"{1 / ours:,.0f}", *times, f"{ratio:.2f}"]
 
 
 def publish(
@@ -139,33 +142,31 @@ def conditional(server: BenchNode, load: list[Request]) -> list[Request]:
     return [replace(each, headers=each.headers | etags[each.path]) for each in load]
 
 
-def shapes(bench: Bench) -> Iterator[list[str]]:
+def shapes(bench: Bench) -> Iterator[Row]:
     node = bench.node()
     publish(node, node.key(), NAMES)
     peer = bench.nginx(node, REGISTRY, directives="location /api { return 200; }")
     for shape in SHAPES:
-        yield bench.compare(
-            f"registry file, headers of {shape}", node, peer, requests(REGISTRY, shape)
-        )
+        yield Row(f"registry file, headers of {shape}", node, peer, requests(REGISTRY, shape))
     pooled = requests(REGISTRY)
     form = {"Content-Type": "application/x-www-form-urlencoded"}
     pooled[::500] = [Request("/api/oauth/revoke", form, "token=a&client_id=b")] * (REQUESTS // 500)
-    yield bench.compare("registry file, 1 POST in 500", node, peer, pooled)
+    yield Row("registry file, 1 POST in 500", node, peer, pooled)
 
 
-def proxies(bench: Bench) -> Iterator[list[str]]:
+def proxies(bench: Bench) -> Iterator[Row]:
     node = bench.node()
     publish(node, node.key(), NAMES)
     peer = bench.nginx(node, REGISTRY)
     for name, proxy in services.PROXIES.items():
-        with proxy(bench.folder, node) as ours, proxy(bench.folder, peer) as theirs:
-            sides = replace(node, url=ours.url), replace(peer, url=theirs.url)
-            yield bench.compare(
-                f"registry file through {name}", *sides, requests(REGISTRY, "no proxy")
-            )
+        ours, theirs = (
+            replace(each, url=bench.stack.enter_context(proxy(bench.folder, each)).url)
+            for each in (node, peer)
+        )
+        yield Row(f"registry file through {name}", ours, theirs, requests(REGISTRY, "no proxy"))
 
 
-def content(bench: Bench) -> Iterator[list[str]]:
+def content(bench: Bench) -> Iterator[Row]:
     node = bench.node()
     key = node.key()
     node.run("org", "create", "acme", "--admin", "bench")
@@ -193,11 +194,9 @@ def content(bench: Bench) -> Iterator[list[str]]:
         registry, tarballs = ([prefix + path for path in each] for each in (REGISTRY, TARBALLS))
         peer = bench.nginx(server, registry + tarballs, *keys)
         load = requests(registry, keys=keys)
-        yield bench.compare(f"{kind} registry file", server, peer, load)
-        yield bench.compare(
-            f"{kind} 304", server, peer, conditional(server, load), conditional(peer, load)
-        )
-        yield bench.compare(f"{kind} 20 KB tarball", server, peer, requests(tarballs, keys=keys))
+        yield Row(f"{kind} registry file", server, peer, load)
+        yield Row(f"{kind} 304", server, peer, conditional(server, load), conditional(peer, load))
+        yield Row(f"{kind} 20 KB tarball", server, peer, requests(tarballs, keys=keys))
     for name in NAMES[:20]:
         node.post(
             f"/api/packages/{name}/releases/1.0.0/docs",
@@ -205,19 +204,19 @@ def content(bench: Bench) -> Iterator[list[str]]:
             key,
         )
     pages = [f"/docs/{name}/1.0.0/index.html" for name in NAMES[:20]]
-    yield bench.compare("documentation page", node, bench.nginx(node, pages), requests(pages))
+    yield Row("documentation page", node, bench.nginx(node, pages), requests(pages))
 
 
-def uncached(bench: Bench) -> Iterator[list[str]]:
+def uncached(bench: Bench) -> Iterator[Row]:
     node = bench.node()
     publish(node, node.key(), NAMES)
     peer = bench.stack.enter_context(services.bare_aiohttp())
     bypass = {"If-Range": '"none"'}  # bypasses the cache and does not change the response
     load = [replace(each, headers=each.headers | bypass) for each in requests(REGISTRY)]
-    yield bench.compare("uncached registry file (peer: bare aiohttp)", node, peer, load)
+    yield Row("uncached registry file (peer: bare aiohttp)", node, peer, load)
 
 
-def tls(bench: Bench) -> Iterator[list[str]]:
+def tls(bench: Bench) -> Iterator[Row]:
     certificate, key = certificates.write(bench.folder, "localhost")
     port = nodes.free_port()
     with nodes.node(bench.folder / "node") as plain:
@@ -225,22 +224,20 @@ def tls(bench: Bench) -> Iterator[list[str]]:
         publish(plain, plain.key(), NAMES)
         ssl = f"listen 127.0.0.1:{port} ssl; ssl_certificate {certificate}; ssl_certificate_key {key};"
         peer = replace(bench.nginx(plain, REGISTRY, directives=ssl), port=port)
-    with nodes.node(bench.folder / "node", TLS_CERT=str(certificate), TLS_KEY=str(key)) as node:
-        node.wait_until_it_listens()
-        ours, theirs = (
-            replace(each, url=f"https://127.0.0.1:{each.port}") for each in (node, peer)
-        )
-        yield bench.compare(
-            "registry file, built-in TLS", ours, theirs, requests(REGISTRY, "no proxy")
-        )
+    node = bench.stack.enter_context(
+        nodes.node(bench.folder / "node", TLS_CERT=str(certificate), TLS_KEY=str(key))
+    )
+    node.wait_until_it_listens()
+    ours, theirs = (replace(each, url=f"https://127.0.0.1:{each.port}") for each in (node, peer))
+    yield Row("registry file, built-in TLS", ours, theirs, requests(REGISTRY, "no proxy"))
 
 
-def storage(bench: Bench) -> Iterator[list[str]]:
+def storage(bench: Bench) -> Iterator[Row]:
     settings = bench.stack.enter_context(services.minio(bench.folder / "minio"))
     for kind in ("s3", "hybrid"):
         node = bench.node(kind, **settings | {"STORAGE_TYPE": kind, "S3_BUCKET_PATH": kind})
         publish(node, node.key(), NAMES)
-        yield bench.compare(
+        yield Row(
             f"20 KB tarball, `{kind}` storage on MinIO",
             node,
             bench.nginx(node, TARBALLS),
@@ -266,7 +263,7 @@ def publishing(node: BenchNode, key: str, names: Sequence[str]) -> Iterator[None
         worker.result()
 
 
-def skewed(bench: Bench) -> Iterator[list[str]]:
+def skewed(bench: Bench) -> Iterator[Row]:
     node, names = bench.node(), [f"pkg_{number}" for number in range(5000)]
     key = node.key()
     node.run("org", "create", "acme", "--admin", "bench")
@@ -282,13 +279,9 @@ def skewed(bench: Bench) -> Iterator[list[str]]:
     paths = [f"{PRIVATE}/packages/{name}" for name in names]
     peer = bench.nginx(node, paths, key)
     zipf = random.Random(0).choices(paths, [1 / rank for rank in range(1, 5001)], k=100_000)
-    with publishing(node, key, names):
-        yield bench.compare(
-            "5,000 private packages (Zipf), 200 keys, 2 publishes/s",
-            node,
-            peer,
-            requests(zipf, keys=keys),
-        )
+    bench.stack.enter_context(publishing(node, key, names))
+    name = "5,000 private packages (Zipf), 200 keys, 2 publishes/s"
+    yield Row(name, node, peer, requests(zipf, keys=keys))
 
 
 GROUPS = {
@@ -306,7 +299,8 @@ def main() -> None:
     rows: list[list[str]] = []
     for group in given.only:
         with tempfile.TemporaryDirectory(prefix="hexhub-bench-") as folder, ExitStack() as stack:
-            rows += GROUPS[group](Bench(Path(folder), stack, given.seconds, given.rounds))
+            bench = Bench(Path(folder), stack, given.seconds, given.rounds)
+            rows += bench.compare(list(GROUPS[group](bench)))
     tables.show(("request", "per CPU-second", "node, µs", "nginx, µs", "ratio"), rows)
 
 

@@ -89,7 +89,9 @@ class Deployment:
         self._delay_s = upstream.delay_s.value
         self._stack = ExitStack()
         shared = {**settings, "UPSTREAM_ENABLED": "true", "UPSTREAM_URL": upstream.url}
-        self._settings = [shared] if count == 1 else [shared | each for each in _members(count)]
+        self._settings = (
+            [shared] if count == 1 else [shared | each for each in cluster_settings(count)]
+        )
 
     def start(self) -> None:
         """Start the nodes on their data directories, and the load balancer."""
@@ -172,7 +174,8 @@ class Deployment:
         )
 
 
-def _members(count: int) -> list[dict[str, str]]:
+def cluster_settings(count: int) -> list[dict[str, str]]:
+    """Return each member's settings for a cluster on loopback."""
     ports = [nodes.free_port() for _ in range(count)]
     shared = {
         "CLUSTERING_ENABLED": "true",

@@ -32,10 +32,14 @@ class Timings:
     """How long a page waits for highlighting. Unfinished files are plain until the next request."""
 
     # Mirror
+    git_relay_wait_s: float = 15.0
+    """How long an origin may take to begin a relayed response, before the stored one is sent."""
     slow_upstream_min_s: float = 0.5
     """A faster response never counts as slow, whatever UPSTREAM_WAIT is."""
-    mirror_store_delay_s: float = 0.01
-    """The pause before storing a downloaded file, in which pending responses are sent."""
+    mirror_store_delay_s: float = 0.025
+    """How long a downloaded file that is served from memory waits for others to share its write."""
+    peer_fetch_s: float = 10.0
+    """How long a member may take to fetch a file, before this one requests it from the upstream."""
     reused_stream_s: float = 1.0
     """An idle stream to a replaced host hangs. After this time, the request is repeated on a new
     stream, where it joins the member's running fetch."""

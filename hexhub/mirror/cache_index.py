@@ -21,6 +21,7 @@ from cachetools import LRUCache
 from cluster import Change, ClusterError, DiskFull, using_disk_reserve
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
+from hexhub.derived.applied_memo import AppliedMemo
 from hexhub.domain.operations import cached_files
 from hexhub.domain.operations.cached_files import RowChange
 from hexhub.schema import PUBLIC, CachedFile, CachedFileUse
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
     from cluster import Store, View
 
 FLUSH_AFTER_S = 0.05
+FLUSH_EVERY_S = 0.25
+"""The pause between the transactions of a burst of misses."""
 RETRY_DELAY_S = 5.0
 ATTEMPTS_MAX = 720
 """Retry limit of one flush task. The next write starts a new task."""
@@ -60,6 +63,7 @@ class CacheIndex:
         """Called with the key of each file that is added, replaced or removed."""
         self.changes = 0
         """Incremented when any file may have changed."""
+        self._stored = AppliedMemo(store, self._read)
         self._unsubscribe = store.subscribe(self._changed)
 
     @property
@@ -118,8 +122,10 @@ class CacheIndex:
             return self._arriving[path][0]
         if path in self._waiting:
             return self._waiting[path].row
-        with self._store.view() as view:
-            row = view.get(CachedFile, self.key(path))
+        return self._stored.get(path)
+
+    def _read(self, view: View, path: str) -> CachedFile | None:
+        row = view.get(CachedFile, self.key(path))
         return row and cached_files.with_path(row, path)
 
     def all(self) -> Iterator[CachedFile]:
@@ -247,10 +253,11 @@ class CacheIndex:
         return bool(self._waiting) or next(self._writable_uses(), None) is not None
 
     async def _flush_soon(self) -> None:
-        failures = 0
+        failures, delay_s = 0, FLUSH_AFTER_S
         while self._has_pending() and failures < ATTEMPTS_MAX:
             if len(self._waiting) < BATCH_MAX:
-                await self._clock.sleep(FLUSH_AFTER_S)  # a burst of misses shares one transaction
+                await self._clock.sleep(delay_s)
+            delay_s = FLUSH_EVERY_S
             if not await self._write_batch():
                 failures += 1
                 await self._clock.sleep(RETRY_DELAY_S)
@@ -332,6 +339,7 @@ class CacheIndex:
     async def close(self) -> None:
         """Cancel the background flush and write the pending rows."""
         self._unsubscribe()
+        self._stored.close()
         if self._flushing is not None:
             self._flushing.cancel()
             await asyncio.gather(self._flushing, return_exceptions=True)

@@ -10,8 +10,10 @@ import asyncio
 import hashlib
 import math
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from contextvars import ContextVar
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
 import msgspec
@@ -20,6 +22,8 @@ import structlog
 from cluster import ClusterError, Member
 from hexhub.clock import Clock
 from hexhub.errors import HubError, NotFound
+from hexhub.mirror import peer_channel
+from hexhub.mirror.peer_channel import Channel
 from hexhub.schema import PUBLIC, CachedFile, UpstreamRemoval
 from hexhub.storage.stream_pool import StreamPool
 from hexhub.telemetry import tracing
@@ -28,9 +32,10 @@ if TYPE_CHECKING:
     from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "mirror"
-WAIT_S = 10.0
-ACTIVE_S = 2.0
+ACTIVE_S = peer_channel.ACTIVE_S
 """A member that replied within this time is only busy, and repeated requests would add load."""
+OLD_MEMBER_S = 60.0
+"""How long a member is assumed not to support channels, which an upgrade changes."""
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
 """Prefixes of coordinated paths. Each member fetches other paths directly."""
 
@@ -44,10 +49,12 @@ class FetchRequest(msgspec.Struct, frozen=True):
     carried: dict[str, str] = {}
     """Trace context of the client request."""
     wants_body: bool = False
+    stores_body: bool = False
+    """The caller stores a body that it receives, so the reply need not wait for the write."""
 
 
 class ValidatedFile(msgspec.Struct, frozen=True):
-    """A file stored on the responding member, and when it was last validated upstream."""
+    """A file that the responding member verified, and when it was last validated upstream."""
 
     row: CachedFile
     checked_at: datetime
@@ -64,12 +71,13 @@ class FetchReply(msgspec.Struct, frozen=True):
     missing: bool = False
 
 
-Get: TypeAlias = Callable[[str, datetime | None], Awaitable[ValidatedFile]]
+Get: TypeAlias = Callable[[FetchRequest], Awaitable[ValidatedFile]]
 """Fetches a file from the upstream on this node."""
 
 _ask = msgspec.msgpack.Decoder(FetchRequest)
 _answer = msgspec.msgpack.Decoder(FetchReply)
 _encode = msgspec.msgpack.Encoder().encode
+_FAILED = _encode(FetchReply())
 
 
 class FetchCoordinator:
@@ -89,44 +97,83 @@ class FetchCoordinator:
         self._clock = clock
         self._service = SERVICE if upstream == PUBLIC else f"{SERVICE}/{upstream}"
         self._pool = StreamPool(streams, self._service)
+        self._channels: dict[str, Channel] = {}
+        self._old_until: dict[str, float] = {}
         self._replied_at: dict[str, float] = {}
         self._closed = False
         streams.serve(self._service, self._serve)
 
-    async def fetch(self, path: str, newer_than: datetime | None) -> ValidatedFile | None:
+    async def fetch(
+        self, path: str, newer_than: datetime | None, *, stores_body: bool = False
+    ) -> ValidatedFile | None:
         """Fetch through the responsible member; None means fetch directly. Raises NotFound."""
-        member = self.peer_for(path)
-        if member is None:
+        members = self._candidates(path)
+        if (member := self._select(members, path)) is None:
             return None
         # A replica needs the object in its disk cache, and a revalidation rarely finds a new one.
-        is_voter = any(each.name == self._me and not each.replica for each in self._members())
+        is_voter = any(each.name == self._me and not each.replica for each in members)
         wants_body = is_voter and newer_than is None
-        request = _encode(FetchRequest(path, newer_than, tracing.context_headers(), wants_body))
-
-        async def exchange(reader: FrameReader, writer: FrameWriter) -> FetchReply:
-            await writer.write(request)
-            if (frame := await reader.read()) is None:
-                raise ConnectionResetError  # 0.3.0 closes each stream after one reply
-            return _answer.decode(frame)
-
-        is_active = self._clock.monotonic() - self._replied_at.get(member, -math.inf) < ACTIVE_S
-        reused_wait_s = None if is_active else self._clock.timings.reused_stream_s
+        carried = tracing.context_headers()
+        request = FetchRequest(path, newer_than, carried, wants_body, wants_body and stores_body)
         try:
-            async with asyncio.timeout(WAIT_S):
-                answer = await self._pool.run_exchange(member, exchange, reused_wait_s)
+            async with asyncio.timeout(self._clock.timings.peer_fetch_s):
+                answer = _answer.decode(await self._send(member, _encode(request)))
         except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
             return None
-        self._replied_at[member] = self._clock.monotonic()
         if answer.missing:
             raise NotFound
         return answer.vouched
 
+    async def _send(self, member: str, request: bytes) -> bytes:
+        if self._clock.monotonic() >= self._old_until.get(member, -math.inf):
+            try:
+                return await self._send_on_channel(member, request)
+            except peer_channel.Unsupported:
+                self._old_until[member] = self._clock.monotonic() + OLD_MEMBER_S
+        return await self._send_on_stream(member, request)
+
+    async def _send_on_channel(self, member: str, request: bytes) -> bytes:
+        channel = self._channel(member)
+        if channel.is_established:  # it may have outlived the member's process or host
+            with suppress(ConnectionError):
+                return await channel.request(request)
+            channel = self._channel(member)
+        return await channel.request(request)
+
+    def _channel(self, member: str) -> Channel:
+        if self._closed:
+            raise ConnectionAbortedError
+        channel = self._channels.get(member)
+        if channel is None or not channel.is_open:
+            channel = Channel(self._streams, member, self._service, self._clock)
+            self._channels[member] = channel
+        return channel
+
+    async def _send_on_stream(self, member: str, request: bytes) -> bytes:
+        """Members before 0.5.0 serve one request at a time on each stream."""
+
+        async def exchange(reader: FrameReader, writer: FrameWriter) -> bytes:
+            await writer.write(request)
+            if (frame := await reader.read()) is None:
+                raise ConnectionResetError  # 0.3.0 closes each stream after one reply
+            return frame
+
+        is_active = self._clock.monotonic() - self._replied_at.get(member, -math.inf) < ACTIVE_S
+        reused_wait_s = None if is_active else self._clock.timings.reused_stream_s
+        reply = await self._pool.run_exchange(member, exchange, reused_wait_s)
+        self._replied_at[member] = self._clock.monotonic()
+        return reply
+
     def peer_for(self, path: str) -> str | None:
         """The other member that fetches a path, the same one for all files of a package."""
-        if SERVING_PEER.get() or not path.startswith(SHARED):
-            return None
+        return self._select(self._candidates(path), path)
+
+    def _candidates(self, path: str) -> Sequence[Member]:
+        return () if SERVING_PEER.get() or not path.startswith(SHARED) else self._members()
+
+    def _select(self, members: Sequence[Member], path: str) -> str | None:
         subject = path.rpartition("/")[2].partition("-")[0] if "/" in path else path
-        member = _highest_ranked(self._members(), subject)
+        member = _highest_ranked(members, subject)
         return None if member == self._me else member
 
     def is_refresher(self) -> bool:
@@ -138,24 +185,39 @@ class FetchCoordinator:
 
     async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
         SERVING_PEER.set(True)
-        while (frame := await reader.read()) is not None:
-            if self._closed or all(each.name != peer.name for each in self._members()):
-                return  # the stream outlived this mirror or the peer's membership
-            try:
-                ask = _ask.decode(frame)
-            except (msgspec.DecodeError, UnicodeDecodeError):
+        respond = partial(self._respond, peer.name)
+
+        def is_allowed() -> bool:
+            """A stream can outlive this mirror or the peer's membership."""
+            return not self._closed and any(each.name == peer.name for each in self._members())
+
+        while (frame := await reader.read()) is not None and is_allowed():
+            if frame == peer_channel.PING:
+                await peer_channel.serve(reader, writer, respond, is_allowed)
                 return
+            await writer.write(await respond(frame))
+
+    async def _respond(self, peer: str, request: bytes) -> bytes:
+        try:
+            ask = _ask.decode(request)
             with tracing.continue_trace(ask.carried, "file for a peer"):
                 if tracing.request_id():
-                    structlog.get_logger().info(
-                        "fetching file for peer", peer=peer.name, path=ask.path
-                    )
-                answer = await self._answer(ask)
-            await writer.write(_encode(answer))
+                    structlog.get_logger().info("fetching file for peer", peer=peer, path=ask.path)
+                reply = _encode(await self._answer(ask))
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            return _FAILED
+        except asyncio.CancelledError:
+            if (task := asyncio.current_task()) is not None and task.cancelling():
+                raise
+            return _FAILED  # only the fetch was canceled, because this mirror is closing
+        except Exception:  # the other requests on a channel must continue
+            structlog.get_logger().exception("failed to fetch a file for a peer", peer=peer)
+            return _FAILED
+        return reply if len(reply) <= peer_channel.MESSAGE_BYTES_MAX else _FAILED
 
     async def _answer(self, ask: FetchRequest) -> FetchReply:
         try:
-            found = await self._get(ask.path, ask.newer_than)
+            found = await self._get(ask)
         except NotFound:
             return FetchReply(missing=True)
         except (HubError, ClusterError, TimeoutError):
@@ -163,8 +225,10 @@ class FetchCoordinator:
         return FetchReply(found if ask.wants_body else msgspec.structs.replace(found, body=None))
 
     async def close(self) -> None:
-        """Close the idle streams, and stop serving peers."""
+        """Close the streams, and stop serving peers."""
         self._closed = True
+        for channel in list(self._channels.values()):
+            await channel.close()
         await self._pool.close()
 
 

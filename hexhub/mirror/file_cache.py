@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Literal, TypeAlias, TypeVar
 
 import structlog
@@ -23,14 +24,14 @@ from hexhub.clock import Clock
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
 from hexhub.formats.checksum import sha256
 from hexhub.mirror.cache_index import CacheIndex
-from hexhub.mirror.fetch_coordinator import SERVING_PEER, FetchCoordinator, ValidatedFile
+from hexhub.mirror.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.object_writer import ObjectWriter
 from hexhub.mirror.rejections import Rejections
 from hexhub.mirror.upstream import SMALL, Fetched, Site, Upstream
 from hexhub.schema import CachedFile, RetainedFlags, UpstreamRemoval
-from hexhub.storage import Storage, open_referenced
+from hexhub.storage import Spooled, Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
-from hexhub.storage.spool import one_chunk
 
 T = TypeVar("T")
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
@@ -52,11 +53,6 @@ PEER_LIST_WAIT_S = 8.0
 """How long a member waits for a list on behalf of a peer. Shorter than the peer's own timeout."""
 FAILED_FOR = timedelta(seconds=5)
 """How long a failure is cached."""
-STORE_CONCURRENCY = 2
-PEER_STORE_CONCURRENCY = 16
-"""A peer waits for the storage write, so that write is neither delayed nor queued behind others."""
-PENDING_STORES_MAX = 100
-"""Limit on small files served from memory while their storage write is pending."""
 REMEMBERED_MAX = 20_000
 
 
@@ -82,6 +78,8 @@ class CachePolicy:
     """Whether small files are served from memory while they are being stored."""
     is_list: bool = False
     """Whether this is a signed list. Packages depend on it, so its revalidation is urgent."""
+    prepare: Callable[[str], Awaitable[object]] | None = None
+    """Runs before this node downloads a path, and not if another member provides the file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +111,6 @@ class FileCache:
         self._storage = storage
         self._small = small
         self.now = clock.now
-        self._timings = clock.timings
         self._fetches: dict[str, tuple[asyncio.Future[CachedFile], float]] = {}
         """The running fetches by path, and when they began."""
         self._tasks: set[asyncio.Task[Any]] = set()
@@ -127,10 +124,7 @@ class FileCache:
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
         self.rejections = Rejections(copies, clock.now)
-        self._storing = asyncio.Semaphore(STORE_CONCURRENCY)
-        self._storing_for_peers = asyncio.Semaphore(PEER_STORE_CONCURRENCY)
-        self.landing = 0
-        """Small files that are being written to storage."""
+        self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
         self.coordinator: FetchCoordinator | None = None
         """Deduplicates fetches across cluster members."""
         self.on_removals: Callable[[Iterable[UpstreamRemoval]], None] = lambda removals: None
@@ -167,7 +161,8 @@ class FileCache:
         """
         copy = await self._get(path, kind, at or path, newer_than, patient=patient, listed=listed)
         self.answers[copy.state] += 1
-        self._copies.record_use(path, self.now())
+        if copy.state != "miss" or kind.fresh is not None:  # the row has the time of a download
+            self._copies.record_use(path, self.now())
         return copy
 
     async def look_up(
@@ -373,8 +368,10 @@ class FileCache:
             # Another member would only return the row of the lost object again.
             vouched = None if lost else await self._fetch_via_peer(path, kind, peer_max_age)
             if vouched is not None:
-                settle(vouched.row, vouched.checked_at)
+                await self._adopt(vouched, kind, partial(settle, checked_at=vouched.checked_at))
             else:
+                if kind.prepare is not None:
+                    await kind.prepare(path)
                 settle(await self._fetch(path, kind, at, settle, lost=lost))
         except asyncio.CancelledError:
             self._fetches.pop(path, None)
@@ -396,10 +393,12 @@ class FileCache:
         self, path: str, kind: CachePolicy, max_age: timedelta
     ) -> ValidatedFile | None:
         """Fetch a file through the responsible cluster member, if any. Raises NotFound."""
-        if self.coordinator is None or self.coordinator.peer_for(path) is None:
+        if self.coordinator is None:
             return None
         if self._copies.get(path) is None:
-            vouched = await self.coordinator.fetch(path, None)
+            vouched = await self.coordinator.fetch(path, None, stores_body=self._stores_body(kind))
+        elif self.coordinator.peer_for(path) is None:
+            return None
         else:
             with self._upstream.measure(kind.site, path) as responded:
                 vouched = await self.coordinator.fetch(path, self.now() - max_age)
@@ -413,15 +412,34 @@ class FileCache:
             return ValidatedFile(own, max(vouched.checked_at, self.checked_at(own)))
         if own is not None and own.fetched_at > vouched.row.fetched_at:
             return None  # the member lags, and did not compare its copy with this newer one
-        if vouched.body is not None and sha256(vouched.body) == vouched.row.checksum:
-            self._small.put(vouched.row.checksum, vouched.body)
-        self._copies.put(vouched.row, own)
+        if vouched.body is not None and sha256(vouched.body) != vouched.row.checksum:
+            return None
         return vouched
 
+    def _stores_body(self, kind: CachePolicy) -> bool:
+        """Other kinds are served only once stored, which a full disk on this node would prevent."""
+        return self.writer.is_local and kind.early
+
+    async def _adopt(
+        self, vouched: ValidatedFile, kind: CachePolicy, settle: Callable[[CachedFile], None]
+    ) -> None:
+        """Index another member's file. A body that it sent is stored, so backfill need not copy it."""
+        row, body, own = vouched.row, vouched.body, self._copies.get(vouched.row.path)
+        if body is not None and self._stores_body(kind):
+            await self._store_and_index(row, body, own, settle)
+        elif own is None or own.checksum != row.checksum:
+            if body is not None:
+                self._small.put(row.checksum, body)
+            self._copies.put(row, own)
+        settle(row)
+
     async def fetch_for_peer(
-        self, path: str, kind: CachePolicy, newer_than: datetime | None
+        self, path: str, kind: CachePolicy, newer_than: datetime | None, *, stores_body: bool
     ) -> ValidatedFile:
-        """Fetch a file for another member. Returns once its bytes are in storage here."""
+        """Fetch a file for another member, which then writes its row.
+
+        Unless that member stores the body itself, this returns once the object is durable here.
+        """
         if kind.is_list and newer_than is not None:
             max_age = self.now() - newer_than
             copy = await self.refresh(path, kind, max_age, PEER_LIST_WAIT_S)
@@ -429,12 +447,15 @@ class FileCache:
             copy = await self.look_up(path, kind, newer_than)
         if copy.failed:
             raise Unreachable("this member cannot reach the upstream")
+        body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
+        if body is not None and stores_body:
+            return ValidatedFile(copy.row, self.checked_at(copy.row), body)
         async with asyncio.timeout(COLD_WAIT_S):
+            self.writer.hurry()
             await self._copies.wait_until_stored(path)
             # A downloaded file stays in the index only if it was stored.
             if copy.state != "miss" or self._copies.get(path) != copy.row:
                 await open_referenced(self._storage, copy.row.checksum)
-        body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
         return ValidatedFile(copy.row, self.checked_at(copy.row), body)
 
     async def _fetch(
@@ -469,7 +490,8 @@ class FileCache:
                 if kind.is_list or path.startswith("packages/"):
                     self.rejections.add(path, fetched, error)
                 raise
-            row = await self._store_and_index(path, fetched, old, early, retained=retained)
+            row = self._row_of(path, fetched, self.now(), retained)
+            await self._store_and_index(row, fetched.held, old, early)
             if lost and old is not None:
                 self._storage.damage.discard(old.checksum)
             return row
@@ -509,69 +531,54 @@ class FileCache:
     ) -> None:
         """Store the object of an existing row. It was verified when the row was written."""
         self._unreadable.pop(row.path, None)
-        if (
-            settle is not None
-            and isinstance(fetched.held, bytes)
-            and self.landing < PENDING_STORES_MAX
-        ):
+        if settle is not None and isinstance(fetched.held, bytes) and self.writer.has_room:
             self._small.put(fetched.checksum, fetched.held)
             settle(row)
-        await self._store(fetched, 0.0)
+        await self._store(fetched.held, fetched.checksum)
 
-    async def _store_and_index(
-        self,
-        path: str,
-        fetched: Fetched,
-        old: CachedFile | None,
-        settle: Callable[[CachedFile], None] | None = None,
-        at: datetime | None = None,
-        retained: RetainedFlags | None = None,
+    def _row_of(
+        self, path: str, fetched: Fetched, at: datetime, retained: RetainedFlags | None
     ) -> CachedFile:
-        """Store a verified file. Call `settle` first if the file can be served from memory."""
-        row = CachedFile(
+        return CachedFile(
             path=path,
             checksum=fetched.checksum,
             size=fetched.size,
             upstream=self._upstream.settings.urls["repo"],
             etag=fetched.etag,
-            fetched_at=at or self.now(),
+            fetched_at=at,
             retained=retained,
         )
-        # Backpressure: if storage is slower than the upstream, wait instead of filling memory.
-        early = settle is not None and self.landing < PENDING_STORES_MAX
+
+    async def _store_and_index(
+        self,
+        row: CachedFile,
+        held: bytes | Spooled,
+        old: CachedFile | None,
+        settle: Callable[[CachedFile], None] | None = None,
+    ) -> None:
+        """Store a verified file. Call `settle` first if the file can be served from memory."""
         from_memory = False
-        if early and settle is not None and isinstance(fetched.held, bytes):
-            from_memory = True
-            self._small.put(fetched.checksum, fetched.held)
-            self._copies.begin_store(row)
-            settle(row)
+        if settle is not None and isinstance(held, bytes):
+            self._small.put(row.checksum, held)
+            if from_memory := self.writer.has_room:
+                self._copies.begin_store(row)
+                settle(row)
         try:
-            await self._store(fetched, self._timings.mirror_store_delay_s if early else 0.0)
+            await self._store(held, row.checksum, can_wait=from_memory)
         except BaseException:
             self._copies.end_store(row)
             raise
-        if from_memory and not self._copies.is_storing(row):
-            return row  # replaced or evicted during the write; do not restore the old row
-        self._copies.put(row, old)
-        return row
+        # A row that was replaced or evicted during the write must not return.
+        if not from_memory or self._copies.is_storing(row):
+            self._copies.put(row, old)
 
-    async def _store(self, fetched: Fetched, after_s: float) -> None:
-        if not isinstance(fetched.held, bytes):
-            await self._storage.keep(fetched.held)
-            return
-        self.landing += 1
-        try:
-            for_peer = SERVING_PEER.get()
-            if not for_peer:
-                await asyncio.sleep(after_s)  # let pending responses go out first
-            whole, size = one_chunk(fetched.held), fetched.size
-            async with (
-                self._storing_for_peers if for_peer else self._storing,
-                self._upstream.spool.take(whole, size, in_memory=size) as spooled,
-            ):
-                await self._storage.keep(spooled)
-        finally:
-            self.landing -= 1
+    async def _store(
+        self, held: bytes | Spooled, checksum: bytes, *, can_wait: bool = False
+    ) -> None:
+        if isinstance(held, bytes):
+            await self.writer.store(held, checksum, can_wait=can_wait)
+        else:
+            await self._storage.keep(held)
 
     async def import_file(
         self, path: str, kind: CachePolicy, fetched: Fetched, vouched_at: datetime
@@ -585,14 +592,15 @@ class FileCache:
             try:
                 await open_referenced(self._storage, old.checksum)
             except Damaged:
-                await self._store(fetched, 0.0)
+                await self._store(fetched.held, fetched.checksum)
                 return old, True
             return old, False
         retained = await kind.verify(path, fetched, old)
         self._absent.pop(path, None)
         self._checked.pop(path, None)
-        at = min(vouched_at, self.now())
-        return await self._store_and_index(path, fetched, old, at=at, retained=retained), True
+        row = self._row_of(path, fetched, min(vouched_at, self.now()), retained)
+        await self._store_and_index(row, fetched.held, old)
+        return row, True
 
     def evict(self, path: str) -> None:
         """Evict a file, along with any cached 404 or failure for its path."""
@@ -645,6 +653,7 @@ class FileCache:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        await self.writer.close()
         if self.coordinator is not None:
             await self.coordinator.close()
 

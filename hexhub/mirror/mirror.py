@@ -26,7 +26,7 @@ from hexhub.mirror import builds, installs
 from hexhub.mirror.cache_import import CacheImport
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fact_store import FactStore
-from hexhub.mirror.fetch_coordinator import ValidatedFile
+from hexhub.mirror.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.list_poller import ListPoller
@@ -93,6 +93,7 @@ class Mirror:
         self.can_download: Callable[[str], Awaitable[bool]] | None = None
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
         self._storage = storage
+        self._unchecked_tarball = replace(files.tarball, prepare=self._require_listed)
 
     @property
     def rules(self) -> RuleSet:
@@ -128,17 +129,23 @@ class Mirror:
         self.names.require_public(name)
         path = f"tarballs/{name}-{version}.tar"
         known = KnownPackage(name)
-        kept = self.copies.get(path)
+        kept, kind = self.copies.get(path), self.verified.tarball
         if kept is not None and kept.removed_at is not None and self.rules.needs_facts:
             known = await self.releases.cached_package(name)  # its package may no longer exist
-        if kept is None or (
+        needs_no_entry = kept is None and self.is_public and not self.rules.rules
+        if needs_no_entry and self.copies.get(f"packages/{name}") is not None:
+            # Only the member that verifies the tarball reads the entry. An uncached entry is
+            # fetched first, or the two downloads would share one deadline.
+            await self.names.require_requestable(name)
+            kind = self._unchecked_tarball
+        elif kept is None or (
             self.rules.needs_facts and (known.releases.get(version) or not kept.removed_at)
         ):
             known = await self._package_with(name, version)
         if self.rules.rules:
             await self.verdicts.require_allowed(known, version)
         try:
-            return await self.mirrored.get(path, self.verified.tarball)
+            return await self.mirrored.get(path, kind)
         except NotFound:
             if self.is_public:
                 raise
@@ -148,6 +155,8 @@ class Mirror:
             ) from None
         except BadUpstreamResponse:
             # The release may have been republished since its registry entry was cached.
+            if kind is self._unchecked_tarball:
+                known = await self.releases.cached_package(name)
             _, package = await self.package(name, newer_than=self.now())
             if checksum_of(package, version) == checksum_of(known.entry, version):
                 raise
@@ -155,6 +164,11 @@ class Mirror:
         if self.rules.rules:  # the new content can have another license
             await self.verdicts.require_allowed(await self._package_with(name, version), version)
         return await self.mirrored.get(path, self.verified.tarball)
+
+    async def _require_listed(self, path: str) -> None:
+        """Load the registry entry that verifies a tarball. Raises NotFound."""
+        name, _, rest = path.removeprefix("tarballs/").partition("-")
+        await self._package_with(name, rest.removesuffix(".tar"))
 
     async def _package_with(self, name: str, version: str) -> KnownPackage:
         """The package, fetched again when it lacks this release. Raises NotFound."""
@@ -206,13 +220,15 @@ class Mirror:
             self.names.require_public(resource.name)
         return kinds[resource.kind]
 
-    async def fetch_for_peer(self, path: str, newer_than: datetime | None) -> ValidatedFile:
+    async def fetch_for_peer(self, request: FetchRequest) -> ValidatedFile:
         """Get a file for another member of the cluster."""
+        path = request.path
         kind = await self.cache_policy(path)
         if kind is self.verified.tarball:
-            name, _, rest = path.removeprefix("tarballs/").partition("-")
-            await self._package_with(name, rest.removesuffix(".tar"))
-        found = await self.mirrored.fetch_for_peer(path, kind, newer_than)
+            await self._require_listed(path)
+        found = await self.mirrored.fetch_for_peer(
+            path, kind, request.newer_than, stores_body=request.stores_body
+        )
         removals = self.facts.pending_removals(path.removeprefix("packages/"))
         return msgspec.structs.replace(found, removals=removals)
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import structlog
 
 from hexhub.derived import table_scans, time_slices
+from hexhub.derived.applied_memo import AppliedMemo
 from hexhub.domain.core import cluster_version
 from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.package_sources import PackageSource
@@ -59,7 +60,13 @@ class PrivateNames:
         self.changes = 0
         """Incremented when the source of any name may have changed."""
         self._hosted: set[str] | None = None
-        self.close = store.subscribe(self._changed)
+        self._sources = AppliedMemo(store, package_sources.resolve)
+        self._unsubscribe = store.subscribe(self._changed)
+
+    def close(self) -> None:
+        """Stop following the tables."""
+        self._unsubscribe()
+        self._sources.close()
 
     def _changed(self, change: Change) -> None:
         if change.keys is None:
@@ -86,8 +93,7 @@ class PrivateNames:
         if not self._is_public:
             # Clients name this repository explicitly, so no package can be confused.
             return PackageSource.UPSTREAM
-        with self._store.view() as view:
-            return package_sources.resolve(view, name)
+        return self._sources.get(name)
 
     def require_public(self, name: str) -> None:
         """Raise NotFound for an invalid or withheld name, exactly as for an unknown package."""

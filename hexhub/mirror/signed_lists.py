@@ -40,15 +40,16 @@ class SignedLists:
 
         Raises BadUpstreamResponse if only one list has it: a CDN caches the lists separately.
         """
-        if (name in self.names) != (name in self.versions):
+        in_names, in_versions = self.names.get(name), self.versions.get(name)
+        if (in_names is None) != (in_versions is None):
             raise BadUpstreamResponse(f"the upstream's lists disagree about {name}")
-        if name not in self.versions:
+        if in_names is None or in_versions is None:
             return None
         try:
-            (named,) = wire.decode_names(wire.join([self.names[name]], PUBLIC)).packages
+            (named,) = wire.decode_names(wire.join([in_names], PUBLIC)).packages
+            entry = wire.decode_versions(wire.join([in_versions], PUBLIC)).packages[0]
         except Malformed as error:
             raise BadUpstreamResponse(str(error)) from None
-        entry = versions_entry(self.versions, name)
         numbered = dict(enumerate(entry.versions))
         return ListedPackage(
             frozenset(entry.versions),

@@ -169,6 +169,8 @@ class LocalStorage:
             await together.put_many({each.checksum: each.read() for each in objects})
         except OSError as error:
             raise translate_write_error(error) from error
+        for each in objects:
+            self._recent.add(each.checksum)
 
     def stored_recently(self, checksum: bytes) -> bool:
         """Whether this process stored the object recently and has not deleted it. Does no I/O."""
@@ -177,6 +179,10 @@ class LocalStorage:
     async def keep(self, spooled: Spooled) -> None:
         """Store an object. The same as `put`, because this backend has no quorum."""
         await self.put(spooled)
+
+    async def keep_many(self, objects: Sequence[Spooled]) -> None:
+        """The same as `put_many`."""
+        await self.put_many(objects)
 
     async def renew(self, checksum: bytes, size: int) -> bool:
         """Restart an object's garbage collection grace period. Returns whether it is intact."""

@@ -7,13 +7,14 @@ than wrappers, so that all other code sees the backend that STORAGE_TYPE selects
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Protocol
 
 from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import Blob, Spooled, Storage
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.s3 import S3Blob, S3Storage
+from hexhub.task_runner import for_each
 
 MEMBER_MARKERS = ".hexhub-members"
 """Separate from the ownership markers, whose presence means that a storage is in use."""
@@ -121,6 +122,12 @@ class MemberDisk(PeerStorage):
         if self.policy and (second := await self.policy.before_write()):
             await second.keep(spooled)
         await super().keep(spooled)
+
+    async def keep_many(self, objects: Sequence[Spooled]) -> None:
+        """Like `keep`, for small objects."""
+        if self.policy and (second := await self.policy.before_write()):
+            await for_each(objects, second.keep)
+        await super().keep_many(objects)
 
     async def store_copy(self, spooled: Spooled) -> None:
         """Store an object of the bucket on this disk. Raises StorageFull above the disk reserve."""

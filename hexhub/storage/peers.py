@@ -40,6 +40,7 @@ from hexhub.storage.reachability import Reachability
 from hexhub.storage.replica_cache import ReplicaCache, bulk_reads
 from hexhub.storage.spool import Spool
 from hexhub.storage.stream_pool import StreamPool
+from hexhub.task_runner import for_each
 from hexhub.telemetry import tracing
 
 if TYPE_CHECKING:
@@ -232,9 +233,22 @@ class PeerStorage:
         does a voter that is about to be removed.
         """
         await self._put_here(self._destination, spooled, for_read=True)  # a mirrored file
+        await self._hand_over([spooled])
+
+    async def keep_many(self, objects: Sequence[Spooled]) -> None:
+        """Like `keep`, for small objects, with one sync if possible."""
+        async with self._reserve.claim(sum(each.size for each in objects), for_read=True):
+            await self._destination.put_many(objects)
+        await self._hand_over(objects)
+
+    async def _hand_over(self, objects: Sequence[Spooled]) -> None:
         if (self._is_replica or self.inventory.is_departing) and (voters := self._others()):
-            with suppress(StorageFull):  # `supply_voters` sends it later
-                await self._send(random.choice(voters), spooled)
+
+            async def send(spooled: Spooled) -> None:
+                with suppress(StorageFull):  # `supply_voters` sends it later
+                    await self._send(random.choice(voters), spooled)
+
+            await for_each(objects, send)
 
     async def _put_here(
         self, destination: LocalStorage, spooled: Spooled, *, for_read: bool = False
@@ -406,11 +420,7 @@ class PeerStorage:
             self.damage.mark_present(checksum)
             return None
 
-        if self._is_replica:  # misses are routine there, and a handshake takes several round trips
-            unstored = await self._pool.run_exchange(name, download)
-        else:
-            async with self._streams.open(name, SERVICE) as stream:
-                unstored = await download(*stream)
+        unstored = await self._pool.run_exchange(name, download, retry_timeout=self._is_replica)
         if not found:
             raise NotFound
         return unstored

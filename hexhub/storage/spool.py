@@ -36,10 +36,10 @@ class Spool:
         self._taken_from: Counter[str] = Counter()
         self._names = itertools.count()
 
-    def small(self, data: bytes) -> Spooled:
-        """Wrap an in-memory body, and reserve a temporary path for it."""
+    def small(self, data: bytes, checksum: bytes | None = None) -> Spooled:
+        """Wrap an in-memory body, and reserve a temporary path for it. `checksum` is trusted."""
         path = self._folder / f"{next(self._names):x}"
-        return Spooled(path, len(data), sha256(data), data)
+        return Spooled(path, len(data), checksum or sha256(data), data)
 
     @asynccontextmanager
     async def take(

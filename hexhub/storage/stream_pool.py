@@ -40,19 +40,24 @@ class StreamPool:
         name: str,
         exchange: Callable[[FrameReader, FrameWriter], Awaitable[T]],
         reused_timeout_s: float | None = None,
+        *,
+        retry_timeout: bool = True,
     ) -> T:
         """Run `exchange` on a pooled stream to a member. The stream is reused unless it raises.
 
         `exchange` must be idempotent: after a failure on an idle stream, it runs again on a new one.
-        Taking longer than `reused_timeout_s` on an idle stream is such a failure.
+        Taking longer than `reused_timeout_s` on an idle stream is such a failure. A caller with
+        other members to ask passes `retry_timeout=False`, so that a paused one delays it only once.
         """
         idle = self._idle.setdefault(name, [])
         if idle:
             try:
                 async with asyncio.timeout(reused_timeout_s):
                     return await self._use(name, idle.pop(), exchange)
-            except (OSError, TimeoutError, ClusterError):
+            except (OSError, TimeoutError, ClusterError) as error:
                 await self._close_idle(name)
+                if isinstance(error, TimeoutError) and not retry_timeout:
+                    raise
         return await self._use(name, await self._open(name), exchange)
 
     async def reconnect(self, name: str) -> None:

@@ -1,12 +1,16 @@
-"""Upstream polling in a cluster with a read replica and a member that runs an earlier release."""
+"""The mirror in a cluster with a member that runs an earlier release."""
 
+import hashlib
+import itertools
 import threading
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from bench import mock_upstream
 from hexhub.formats import registry as wire, signing_key
 from tests.end_to_end.test_mirror import mirroring
 from tests.ports import free_ports
@@ -107,5 +111,39 @@ def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, r
         old.kill()
         release_is_fetched_without_a_client("1.2.0")
         until(lambda: all_serve_the_newest((first, replica)), "the release without a quorum", 180)
+    finally:
+        members.stop()
+
+
+def test_uncached_files_are_fetched_once_and_copied_to_every_member(tmp_path, upstream):
+    names = [f"tree{number}" for number in range(60)]
+    upstream.files = mock_upstream.build(names, (), upstream.key, {})
+    paths = [
+        path
+        for name in names
+        for path in (f"/packages/{name}", f"/tarballs/{name}-{mock_upstream.VERSION}.tar")
+    ]
+    key = tmp_path / "upstream.pem"
+    key.write_bytes(signing_key.public_key_pem(upstream.key))
+    settings = mirroring(f"http://127.0.0.1:{upstream.server_port}", key)
+    members = start(tmp_path, 3, root=releases.check_out(releases.ALL["previous"]), **settings)
+    try:
+        members.wait_until_healthy()
+        first, second, old = members
+        upgrade(first, members)
+        upgrade(second, members)
+
+        def is_served(node, path):
+            return node.request("GET", path).body == upstream.files[path]
+
+        with ThreadPoolExecutor(4) as pool:
+            assert all(pool.map(is_served, itertools.cycle((first, second, old)), paths))
+        assert {upstream.requests[path] for path in paths if "tarballs" in path} == {1}
+
+        def stored_objects(node):
+            return {each.name for each in (tmp_path / node.name).glob("**/storage/??/*")}
+
+        checksums = {hashlib.sha256(upstream.files[path]).hexdigest() for path in paths}
+        until(lambda: all(checksums <= stored_objects(each) for each in members), "every copy")
     finally:
         members.stop()

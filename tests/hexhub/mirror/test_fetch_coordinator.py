@@ -15,10 +15,12 @@ import pytest
 
 from cluster import Member
 from hexhub.errors import HubError, NotFound, Unreachable
-from hexhub.mirror.fetch_coordinator import ACTIVE_S, FetchCoordinator, ValidatedFile
+from hexhub.mirror import peer_channel
+from hexhub.mirror.fetch_coordinator import ACTIVE_S, FetchCoordinator, FetchRequest, ValidatedFile
 from hexhub.schema import CachedFile
 from hexhub.timings import Timings
 from tests.support.clock import ManualClock
+from tests.support.polling import eventually
 
 NAMES = ("a", "b", "c")
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -35,6 +37,9 @@ class Wires:
         self.opened: Counter[str] = Counter()
         self.one_reply = False
         """Whether a stream ends after its first reply, as in 0.3.0."""
+        self.channels = True
+        """If not, a member closes a stream that begins with a ping, as 0.4.0 does."""
+        self.frames = 0
         self.generation = 0
         """Incremented when hosts are replaced. Earlier streams then drop every reply."""
 
@@ -62,8 +67,17 @@ class Wires:
                     SimpleNamespace(name=me), _reader(there), SimpleNamespace(write=reply)
                 )
             )
+
+            async def write(frame: bytes) -> None:
+                self.frames += 1
+                if frame == peer_channel.PING and not self.channels:
+                    back.put_nowait(None)
+                else:
+                    there.put_nowait(frame)
+
+            serving.add_done_callback(lambda _: back.put_nowait(None))
             try:
-                yield SimpleNamespace(name=member), _reader(back), _writer(there)
+                yield SimpleNamespace(name=member), _reader(back), SimpleNamespace(write=write)
             finally:
                 there.put_nowait(None)
                 await serving
@@ -78,10 +92,6 @@ def _reader(queue: asyncio.Queue[bytes | None]) -> SimpleNamespace:
     return SimpleNamespace(read=queue.get)
 
 
-def _writer(queue: asyncio.Queue[bytes | None]) -> SimpleNamespace:
-    return SimpleNamespace(write=queue.put)
-
-
 class Cluster:
     """Three members; `error` is what asking the upstream comes to, where it is set."""
 
@@ -91,6 +101,7 @@ class Cluster:
         self.asked: list[tuple[str, str]] = []
         """Which member asked the upstream for which path."""
         self.error: HubError | None = None
+        self.gates: dict[str, asyncio.Event] = {}
         self.unreachable: set[str] = set()
         self.members = {
             name: FetchCoordinator(
@@ -105,11 +116,14 @@ class Cluster:
             for name in NAMES
         ]
 
-    def _get(self, name: str) -> Callable[[str, datetime | None], Awaitable[ValidatedFile]]:
-        async def get(path: str, newer_than: datetime | None) -> ValidatedFile:
+    def _get(self, name: str) -> Callable[[FetchRequest], Awaitable[ValidatedFile]]:
+        async def get(request: FetchRequest) -> ValidatedFile:
+            path, newer_than = request.path, request.newer_than
             # Asked for another, it must not ask a third: that could go in circles.
             assert await self.members[name].fetch(path, newer_than) is None
             self.asked.append((name, path))
+            if path in self.gates:
+                await self.gates[path].wait()
             if self.error is not None:
                 raise self.error
             row = CachedFile(
@@ -200,33 +214,35 @@ async def test_exactly_one_capable_voter_refreshes_packages(
 async def test_streams_are_reused_if_the_member_keeps_them_open(
     cluster: Cluster, one_reply: bool
 ) -> None:
-    cluster.wires.one_reply = one_reply
+    cluster.wires.one_reply, cluster.wires.channels = one_reply, False
     member = cluster.members["a"]
     paths = [path for path in PATHS if member.peer_for(path) == "b"]
     found = [await member.fetch(path, None) for path in paths]
     assert [each and (each.row.path, each.body) for each in found] == [
         (path, b"content") for path in paths
     ]
-    assert cluster.wires.opened["b"] == (len(paths) if one_reply else 1)
+    assert cluster.wires.opened["b"] == 1 + (len(paths) if one_reply else 1)  # with the ping
     revalidated = await member.fetch(paths[0], NOW)
     assert revalidated is not None
     assert revalidated.body is None
 
 
+@pytest.mark.parametrize(("channels", "opened"), [(True, (1, 2)), (False, (4, 7))])
 async def test_dead_idle_streams_are_replaced_after_the_first_one_hangs(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, channels: bool, opened: tuple[int, int]
 ) -> None:
     member = cluster.members["a"]
     paths = [path for path in PATHS if member.peer_for(path) == "b"][:3]
+    cluster.wires.channels = channels
     assert all(await asyncio.gather(*(member.fetch(path, None) for path in paths)))
-    assert cluster.wires.opened["b"] == 3
+    assert cluster.wires.opened["b"] == opened[0]
     cluster.wires.generation += 1
     with monkeypatch.context() as patch:
         patch.setattr(cluster.clock.timings, "reused_stream_s", 0.01)
         cluster.clock.advance(ACTIVE_S)
         assert await member.fetch(paths[0], None) is not None
     assert all(await asyncio.gather(*(member.fetch(path, None) for path in paths)))
-    assert cluster.wires.opened["b"] == 6
+    assert cluster.wires.opened["b"] == opened[1]
 
 
 async def test_request_to_a_member_that_just_replied_is_not_repeated(cluster: Cluster) -> None:
@@ -236,3 +252,61 @@ async def test_request_to_a_member_that_just_replied_is_not_repeated(cluster: Cl
     paths = [path for path in PATHS if member.peer_for(path) == "b"]
     assert all([await member.fetch(path, None) for path in paths])
     assert (cluster.wires.opened["b"], len(cluster.asked)) == (1, len(paths))
+
+
+async def test_requests_share_a_frame_and_do_not_wait_for_a_slow_one(cluster: Cluster) -> None:
+    member = cluster.members["a"]
+    slow, *paths = [path for path in PATHS if member.peer_for(path) == "b"]
+    cluster.gates[slow] = asyncio.Event()
+    waiting = asyncio.create_task(member.fetch(slow, None))
+    found = await asyncio.gather(*(member.fetch(path, None) for path in paths))
+    assert [each.row.path for each in found] == paths
+    assert (waiting.done(), cluster.wires.opened["b"], cluster.wires.frames) == (False, 1, 2)
+
+    cluster.clock.advance(ACTIVE_S)  # a silent stream that echoes the ping stays open
+    assert await member.fetch(paths[0], None)
+    cluster.gates[slow].set()
+    assert ((await waiting).row.path, cluster.wires.opened["b"]) == (slow, 1)
+
+
+async def test_a_member_serves_a_bounded_number_of_requests(cluster: Cluster, monkeypatch) -> None:
+    monkeypatch.setattr(peer_channel, "SERVED_MAX", 2)
+    member, gate = cluster.members["a"], asyncio.Event()
+    paths = [path for path in PATHS if member.peer_for(path) == "b"]
+    cluster.gates = dict.fromkeys(paths, gate)
+    fetching = asyncio.gather(*(member.fetch(path, None) for path in paths))
+    await eventually(lambda: cluster.asked)
+    assert len(cluster.asked) == 2 < len(paths)
+    gate.set()
+    assert all(await fetching)
+
+
+async def test_a_failure_or_timeout_affects_only_its_own_request(cluster: Cluster) -> None:
+    member = cluster.members["a"]
+    slow, path = [path for path in PATHS if member.peer_for(path) == "b"][:2]
+    cluster.error = RuntimeError("a bug")
+    assert await member.fetch(path, None) is None
+    cluster.error, cluster.gates[slow] = None, asyncio.Event()
+    cluster.clock.timings.peer_fetch_s = 0.01
+    assert await member.fetch(slow, None) is None
+    cluster.clock.timings.peer_fetch_s = 3600
+    cluster.gates[slow].set()
+    assert (await member.fetch(path, None)).row.path == path
+    assert cluster.wires.opened["b"] == 1
+
+
+async def test_a_canceled_fetch_is_reported_without_waiting_for_the_timeout(cluster) -> None:
+    member = cluster.members["a"]
+    path = next(path for path in PATHS if member.peer_for(path) == "b")
+    cluster.clock.timings.peer_fetch_s = 3600
+    cluster.error = asyncio.CancelledError()
+    assert await member.fetch(path, None) is None
+
+
+async def test_a_closed_member_ends_the_channel(cluster: Cluster) -> None:
+    member = cluster.members["a"]
+    path = next(path for path in PATHS if member.peer_for(path) == "b")
+    assert await member.fetch(path, None)
+    await cluster.members["b"].close()
+    assert await member.fetch(path, None) is None
+    assert len(cluster.asked) == 1

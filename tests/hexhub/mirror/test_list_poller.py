@@ -327,7 +327,7 @@ async def test_changed_package_is_served_while_it_cannot_be_stored(polled, monke
     async def refuse(spooled):
         raise Unavailable("the disk is read-only")
 
-    monkeypatch.setattr(polled.hub.hub.storage, "keep", refuse)
+    monkeypatch.setattr(polled.hub.hub.storage, "keep_many", refuse)
     polled.upstream.clock.ahead = polled.hub.clock.ahead
     body = await polled.publish("pine", "1.1.0")
     await poll(polled, minutes=3)

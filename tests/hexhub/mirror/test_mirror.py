@@ -121,24 +121,24 @@ async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
     pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     storage, gate = pair.hub.hub.storage, asyncio.Event()
-    keep, mirrored = storage.keep, pair.hub.hub.mirror.mirrored  # type: ignore[union-attr]
+    keep, mirrored = storage.keep_many, pair.hub.hub.mirror.mirrored  # type: ignore[union-attr]
 
-    async def slowly(spooled: Spooled) -> None:
+    async def slowly(objects: list[Spooled]) -> None:
         await gate.wait()
-        await keep(spooled)
+        await keep(objects)
 
-    monkeypatch.setattr(storage, "keep", slowly)
-    monkeypatch.setattr("hexhub.mirror.file_cache.PENDING_STORES_MAX", 2)
+    monkeypatch.setattr(storage, "keep_many", slowly)
+    monkeypatch.setattr("hexhub.mirror.object_writer.PENDING_MAX", 2)
     body = await pair.publish("pine", "1.0.0")
     await pair.publish("oak", "1.0.0")
     assert (await pair.get("/packages/pine")).status == 200
     assert (await pair.get(TARBALL)).body == body
     waiting = asyncio.create_task(pair.get("/packages/oak"))
-    await eventually(lambda: mirrored.landing == 3)
+    await eventually(lambda: mirrored.writer.pending == 3)
     assert not waiting.done()
     gate.set()
     assert (await waiting).status == 200
-    await eventually(lambda: mirrored.landing == 0)
+    await eventually(lambda: mirrored.writer.pending == 0)
 
 
 async def test_a_client_that_goes_away_does_not_end_the_fetch_for_others(pair: Pair) -> None:
@@ -274,7 +274,7 @@ async def test_a_release_that_is_replaced_while_it_is_written_does_not_come_back
     body = await pair.publish("pine", "1.0.0", {"other": b"content"})
     pair.hub.clock.ahead = timedelta(minutes=5)
     await pair.get("/packages/pine")
-    await eventually(lambda: pair.hub.hub.mirror.mirrored.landing == 0)
+    await eventually(lambda: pair.hub.hub.mirror.mirrored.writer.pending == 0)
     assert (await pair.get(TARBALL)).body == body
 
 

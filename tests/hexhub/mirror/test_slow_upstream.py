@@ -159,3 +159,18 @@ async def test_slow_lists_alone_do_not_mark_the_upstream_as_slow(pair, monkeypat
         await upstream.probe()
     await eventually(lambda: not upstream.is_slow("repo"))
     assert pair.between.requests["/public_key"] == 1
+
+
+async def test_an_uncached_entry_does_not_use_up_the_wait_for_its_tarball(pair, monkeypatch):
+    await pair.publish("pine", "1.0.0")
+    mirror, had_entry = pair.hub.hub.mirror, []
+    get = mirror.mirrored.get
+
+    async def spy(path, *arguments, **options):
+        if path.startswith("tarballs/"):
+            had_entry.append(mirror.copies.get("packages/pine") is not None)
+        return await get(path, *arguments, **options)
+
+    monkeypatch.setattr(mirror.mirrored, "get", spy)
+    assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
+    assert had_entry == [True]

@@ -137,6 +137,8 @@ async def test_quota_and_garbage_collection_affect_only_their_upstream(both, lim
         [(both.public, PUBLIC_BODY), (both.vendor, VENDOR_BODY)],
         key=lambda each: each[0] is not getattr(both, limited),
     )
+    for each in (mirror, other):
+        each.copies.record_use(TARBALL, each.now())
     assert await mirror.files_to_evict(len(body)) == []
     mirror.evict(await mirror.files_to_evict(0))
     await both.flush()

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from hexhub.errors import Unavailable
-from hexhub.mirror.fetch_coordinator import ValidatedFile
+from hexhub.mirror.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.upstream import Fetched
 from hexhub.storage import s3, s3_client
 from hexhub.tasks import storage_integrity
@@ -219,7 +219,7 @@ async def test_lost_mirror_object_is_503_when_the_upstream_cannot_supply_it(pair
     await cache_and_lose(pair, TARBALL, "/names")
     pair.between.fault = fault
     with pytest.raises(Unavailable):
-        await pair.hub.hub.mirror.fetch_for_peer("packages/oak", None)
+        await pair.hub.hub.mirror.fetch_for_peer(FetchRequest("packages/oak", None))
     for path in (TARBALL, "/packages/oak", "/repo/packages/oak", "/names") * 2:
         assert (await pair.get(path)).status == 503, path
 
