@@ -41,6 +41,10 @@ CHUNK = 1 << 20
 S = TypeVar("S", Header, Manifest)
 
 
+class NewerBackup(InvalidBackup):
+    """A backup whose format or schema this version does not support."""
+
+
 @dataclass(frozen=True)
 class Summary:
     """The verified content of a backup in any format. `missing` lists absent objects in hex."""
@@ -62,6 +66,11 @@ class VerifiedBackup:
     manifest: Manifest
     locked: bytes | None
     size: int
+
+    @property
+    def tables_checked(self) -> bool:
+        """False for a backup from a newer hub."""
+        return _is_supported(self.header)
 
     @property
     def objects(self) -> int:
@@ -102,7 +111,23 @@ def verify(path: Path, progress: Progress = ignore_progress) -> VerifiedBackup:
     return replace(backup, header=msgspec.structs.replace(backup.header, empty=not has_releases))
 
 
-def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> VerifiedBackup:
+def verify_download(path: Path) -> VerifiedBackup:
+    """Like `verify`, but check only the checksums of a backup from a newer hub.
+
+    A nightly job must keep its backups when the hub is upgraded before the CLI.
+    """
+    try:
+        return verify(path)
+    except NewerBackup as newer:
+        try:
+            return walk(path, lambda name, pieces: None, any_version=True)
+        except InvalidBackup as error:
+            raise InvalidBackup(f"{error} ({newer})") from None
+
+
+def walk(
+    path: Path, take: Callable[[str, Iterator[bytes]], None], *, any_version: bool = False
+) -> VerifiedBackup:
     """Stream a backup's table and object files to `take`, and return the verified backup.
 
     The data passed to `take` is valid only once this returns, because the manifest comes last.
@@ -124,7 +149,9 @@ def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> VerifiedBa
             assert file is not None
             pieces = _HashingReader(file)
             if info.name == HEADER:
-                header = check_supported(_decoded(_read_metadata(info, pieces), Header))
+                header = _decoded(_read_metadata(info, pieces), Header)
+                if not any_version:
+                    check_supported(header)
             elif info.name == SECRET:
                 secret = _read_metadata(info, pieces)
             elif info.name == MANIFEST:
@@ -204,12 +231,16 @@ def decrypt_root_secret(
 
 def check_supported(header: Header) -> Header:
     """Return the header if its format and schema are supported. Raises InvalidBackup."""
-    if header.format > FORMAT or header.schema > schema.number:
-        raise InvalidBackup(
+    if not _is_supported(header):
+        raise NewerBackup(
             f"this backup is from a newer HexHub ({header.version}): format {header.format}, "
             f"schema {header.schema}; this version supports format {FORMAT}, schema {schema.number}"
         )
     return header
+
+
+def _is_supported(header: Header) -> bool:
+    return header.format <= FORMAT and header.schema <= schema.number
 
 
 class _HashingReader:

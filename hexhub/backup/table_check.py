@@ -9,9 +9,8 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from cluster import Damaged, DiskFailed, DiskFull, SchemaTooNew, View
-from cluster.files import free_bytes
 from cluster.offline import open_snapshot
-from hexhub.backup import Header, InvalidBackup
+from hexhub.backup import Header, InvalidBackup, scratch
 from hexhub.domain.core import settings
 from hexhub.errors import Unavailable
 from hexhub.schema import Release, schema
@@ -40,22 +39,14 @@ def check_signing_key(view: View, header: Header) -> None:
 
 @contextmanager
 def scratch_directory() -> Iterator[Path]:
-    """Yield a private directory for a backup's tables. Raises Unavailable if a write fails.
-
-    The system's temporary directory is small in containers, where DATA_DIR has more space.
-    """
-    data_dir = os.environ.get("DATA_DIR", "")
-    try:
-        parent = Path(tempfile.gettempdir())
-    except FileNotFoundError:  # a container with a read-only root file system
-        parent = Path(data_dir)
-    if os.access(data_dir, os.W_OK) and free_bytes(Path(data_dir)) > 2 * free_bytes(parent):
-        parent = Path(data_dir)
+    """Yield a private directory for a backup's tables. Raises Unavailable if a write fails."""
+    parent = scratch.parent()
     try:
         with tempfile.TemporaryDirectory(prefix="hexhub-verify-", dir=parent) as folder:
             yield Path(folder)
     except (OSError, DiskFull, DiskFailed) as error:
+        where = parent or "the temporary directory"
         raise Unavailable(
-            f"cannot unpack the backup's tables into {parent} to verify them ({error}): "
+            f"cannot unpack the backup's tables into {where} to verify them ({error}): "
             "set TMPDIR to a directory with more space"
         ) from None

@@ -118,7 +118,14 @@ def create(
             "hub's current SECRET_KEY_BASE",
             err=True,
         )
+    if not checked.tables_checked:
+        click.echo(
+            f"hexhub: the checksums match, but the tables were not checked: upgrade this program to "
+            f"{checked.header.version}, then run `hexhub backup verify`",
+            err=True,
+        )
     value = _describe_backup(str(file), checked.summary) | {
+        "tables_checked": checked.tables_checked,
         "bytes": size,
         "seconds": round(time.monotonic() - began, 2),
     }
@@ -141,7 +148,7 @@ def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
 
 def _write_backup(file: Path, pieces: Iterator[bytes]) -> tuple[int, read.VerifiedBackup]:
     try:
-        return transfers.save(file, pieces, read.verify)
+        return transfers.save(file, pieces, read.verify_download)
     except (ConnectionError, TimeoutError):
         raise  # Options.request_stream reports these as an unreachable node.
     except OSError as error:

@@ -14,6 +14,7 @@ from lzma import LZMAError
 from pathlib import Path
 from typing import IO, cast
 
+from hexhub.backup import scratch
 from hexhub.cli.failures import Failed
 
 READ_ERRORS = (tarfile.TarError, EOFError, OSError, zlib.error, LZMAError)
@@ -27,7 +28,7 @@ def open_tar(path: Path | str) -> Iterator[tarfile.TarFile]:
         content = cast(IO[bytes], archive.fileobj)
         # Each backward seek in a compressed file would decompress it again from the start.
         if not isinstance(content, io.BufferedReader):
-            plain = stack.enter_context(tempfile.TemporaryFile())
+            plain = stack.enter_context(tempfile.TemporaryFile(dir=scratch.parent()))
             content.seek(0)
             try:
                 shutil.copyfileobj(content, plain)

@@ -141,6 +141,10 @@ def test_every_format_version_can_be_incremented(tmp_path: Path) -> None:
         passphrase.write_text(PASSPHRASE)
         made = ("backup", "create", str(tmp_path / "made"), "--passphrase-file", str(passphrase))
         node.command(*made)
+        node.root = ROOT  # only the CLI: the node keeps running
+        kept = node.try_command(*made, "--force")
+        assert (kept.code, "the tables were not checked" in kept.text) == (0, True), kept.text
+        node.root = tomorrow
         node.kill()
         node.restart()
         assert node.request("GET", "/tarballs/decimal-1.2.0.tar").status == 200
