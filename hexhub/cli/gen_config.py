@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from importlib.resources import files
+from ipaddress import ip_address
 from string import Template
 from urllib.parse import urlsplit
 
@@ -42,6 +43,15 @@ def _split_port(address: str) -> tuple[str, str]:
         return address, ""
     host, _, port = address.rpartition(":")
     return host, port
+
+
+def _has_host_name(address: str) -> bool:
+    """Whether `host[:port]` has a host name instead of an IP address."""
+    try:
+        ip_address(_split_port(address)[0].strip("[]"))
+    except ValueError:
+        return True
+    return False
 
 
 @click.group("gen-config", cls=CommandGroup)
@@ -131,22 +141,47 @@ def caddy(options: Options, given: tuple[str, ...], tls_internal: bool) -> None:
 def haproxy(options: Options, given: tuple[str, ...]) -> None:
     """Print a haproxy.cfg with health checks and separate read and write backends."""
     config = options.config
+    addresses = node_addresses(config, given)
+    sections = [_haproxy_backends(addresses, "", "init-addr libc,none")]
+    routing = {"choose_pool": "", "pool": "", "other_requests": ""}
+    if any(map(_has_host_name, addresses)):
+        # One set of servers cannot do both. HAProxy disables a server with `resolvers` once DNS
+        # has not known its name for the `hold` period, which is at most 24 days, even if libc
+        # resolved the name at startup. allow-dup-ip: a backend lists a node again as a backup.
+        follow_dns = "resolvers dns resolve-prefer ipv4 resolve-opts allow-dup-ip init-addr none"
+        sections += [
+            _template("haproxy_resolvers"),
+            _haproxy_backends(addresses, "dns_", follow_dns),
+        ]
+        pool = "%[var(txn.pool)]"
+        routing = {
+            "choose_pool": _template("haproxy_choose_pool"),
+            "pool": pool,
+            "other_requests": f"    use_backend {pool}writes\n",
+        }
+    text = _render_template("haproxy", certificate=f"{TLS}/{_host(config)}.pem", **routing)
+    click.echo(text + "\n".join(sections), nl=False)
+
+
+def _haproxy_backends(addresses: Sequence[str], pool: str, name_options: str) -> str:
+    """Render the backends with the prefix `pool`. Servers with a host name get `name_options`."""
 
     def servers(line: str) -> str:
         return "\n".join(
-            "    server " + line.format(name=f"node{number}", address=each)
-            for number, each in enumerate(node_addresses(config, given), start=1)
+            "    server "
+            + line.format(name=f"node{number}", address=each, pool=pool)
+            + (f" {name_options}" if _has_host_name(each) else "")
+            for number, each in enumerate(addresses, start=1)
         )
 
-    text = _render_template(
-        "haproxy",
+    return _render_template(
+        "haproxy_backends",
+        pool=pool,
         servers=servers("{name} {address}"),
-        ready_servers=servers("{name} {address} track writes/{name}"),
-        backup_servers=servers("{name}-degraded {address} track reads/{name} backup"),
-        busy_servers=servers("{name}-busy {address} track busy/{name} backup"),
-        certificate=f"{TLS}/{_host(config)}.pem",
+        ready_servers=servers("{name} {address} track {pool}writes/{name}"),
+        backup_servers=servers("{name}-degraded {address} track {pool}reads/{name} backup"),
+        busy_servers=servers("{name}-busy {address} track {pool}busy/{name} backup"),
     )
-    click.echo(text, nl=False)
 
 
 @gen_config.command("compose")

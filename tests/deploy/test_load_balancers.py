@@ -49,8 +49,8 @@ class Handler(BaseHTTPRequestHandler):
 class FakeNode(ThreadingHTTPServer):
     request_queue_size = 64
 
-    def __init__(self, name):
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(self, name, address=("127.0.0.1", 0)):
+        super().__init__(address, Handler)
         self.name = name
         self.statuses = {}
         self.received = []

@@ -43,8 +43,13 @@ def in_front_of(program: str, nodes: Sequence[RunningNode], folder: Path) -> Ite
 
 
 @contextmanager
-def running(program: str, generated: str, folder: Path, port: int = 0) -> Iterator[Balancer]:
-    """Run a load balancer on a generated configuration, with only its listener changed."""
+def running(
+    program: str, generated: str, folder: Path, port: int = 0, wrapper: Sequence[str] = ()
+) -> Iterator[Balancer]:
+    """Run a load balancer on a generated configuration, with only its listener changed.
+
+    `wrapper` is a command that executes its arguments.
+    """
     require(program)
     folder.mkdir()
     port = port or free_ports(1)[0]
@@ -52,7 +57,9 @@ def running(program: str, generated: str, folder: Path, port: int = 0) -> Iterat
         generated, port, folder
     )
     with (folder / "log").open("wb") as log:
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        process = subprocess.Popen(
+            [*wrapper, *command], stdin=subprocess.DEVNULL, stdout=log, stderr=log
+        )
     try:
         _wait_until_it_listens(port, process)
         yield Balancer(port)
