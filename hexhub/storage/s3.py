@@ -39,7 +39,7 @@ from hexhub.storage.s3_diagnosis import (
     diagnose,
     is_head_response,
 )
-from hexhub.storage.s3_versions import erase_versions, is_delete_marker
+from hexhub.storage.s3_versions import erase_versions, is_delete_marker, reports_versioning
 
 __all__ = ["Archived", "Bucket", "S3Blob", "S3Storage"]
 
@@ -189,6 +189,9 @@ class S3Storage:
                 await self._erase_versions(key)
             except CannotStart:
                 self.removes_for_good = False
+        elif await reports_versioning(self._client, self._bucket.name):
+            # Google Cloud Storage has no delete markers, so `erase` leaves its versions.
+            self.removes_for_good = False
 
     async def _check_listing(self) -> None:
         """Check that listing works, and that HEAD on a missing key returns 404 rather than 403."""

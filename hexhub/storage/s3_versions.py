@@ -18,6 +18,17 @@ def is_delete_marker(error: Exception) -> bool:
     return str(headers.get("x-amz-delete-marker", "")).lower() == "true"
 
 
+async def reports_versioning(client: Any, bucket: str) -> bool:
+    """Whether the bucket reports that versioning is enabled.
+
+    False after any error: the permission is optional, and some services lack the operation.
+    """
+    try:
+        return bool((await client.get_bucket_versioning(Bucket=bucket)).get("Status") == "Enabled")
+    except Exception:
+        return False
+
+
 async def erase_versions(client: Any, bucket: str, key: str) -> None:
     """Delete every version and delete marker of a key.
 

@@ -103,6 +103,8 @@ class Faults:
     """Fail to complete uploads in parts."""
     keep_versions: bool = False
     """Allow nobody to delete a version."""
+    no_delete_markers: bool = False
+    """Omit the header of a delete marker, as Google Cloud Storage does."""
     refuse: Callable[[BaseRequest], tuple[int, str] | None] = lambda request: None
     """Returns the status and error code for a request that must fail."""
     seen: list[tuple[str, str]] = field(default_factory=list)
@@ -179,6 +181,8 @@ async def _passed(
             for k, v in found.headers.items()
             if k.lower() not in ("transfer-encoding", "connection", "date", "server")
         }
+        if faults.no_delete_markers:
+            kept = {k: v for k, v in kept.items() if k.lower() != "x-amz-delete-marker"}
         if faults.flip and request.method == "GET" and data and "list-type" not in request.raw_path:
             data = bytes([data[0] ^ 1]) + data[1:]
         if faults.lose_completion and request.method == "POST" and "uploadId" in request.query:

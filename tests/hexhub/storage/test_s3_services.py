@@ -74,6 +74,23 @@ async def test_object_lock_is_reported_without_failing_the_check(storage, faults
     assert await storage.missing([checksum]) == [checksum]
 
 
+async def test_versioning_without_delete_markers_is_reported(storage, faults):
+    faults.no_delete_markers = True
+    for status, expected in (("Enabled", False), ("Suspended", True)):
+        await storage._client.put_bucket_versioning(
+            Bucket=storage.bucket_name, VersioningConfiguration={"Status": status}
+        )
+        await storage.check()
+        assert storage.removes_for_good is expected
+
+
+@pytest.mark.parametrize("refusal", [(403, "AccessDenied"), (501, "NotImplemented")])
+async def test_the_check_does_not_require_the_versioning_state(storage, faults, refusal):
+    faults.refuse = lambda request: "versioning" in request.query and refusal
+    await storage.check()
+    assert (storage.removes_for_good, storage.last_error, storage.diagnosis) == (True, None, None)
+
+
 async def test_an_archived_object_is_named_and_is_no_outage(storage, faults, spool):
     checksum = await put(storage, spool, b"old")
     faults.refuse = lambda request: request.method == "GET" and (403, "InvalidObjectState")
