@@ -6,6 +6,7 @@ import json
 import random
 import signal
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -14,6 +15,7 @@ import lmdb
 import msgspec
 import pytest
 
+from cluster.raft_connections import SILENT_SECONDS
 from cluster.snapshots import META, Meta
 from hexhub import config
 from hexhub.backup import ignore_progress
@@ -171,6 +173,7 @@ def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release
             assert_signed(each, old_pem)
             each.process.send_signal(signal.SIGSTOP)
         until(lambda: other.healthy_among(2), "the frozen nodes are unreachable")
+        time.sleep(SILENT_SECONDS)  # until the leader disconnects, their sockets buffer its entries
         rotated = json.loads(other.command("signing-key", "rotate", "--yes", "--json"))
         assert set(rotated["unreachable"]) == {each.name for each in frozen}
         for seed in ("cut", "off"):
@@ -182,8 +185,8 @@ def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release
             current = Path(each.environment["DATA_DIR"], "cluster/state/CURRENT")
             replaced = current.read_text()
             each.process.send_signal(signal.SIGCONT)
+            until(lambda file=current, old=replaced: file.read_text() != old, "a snapshot")
             until(lambda each=each: each.public_key() == rotated["pem"], "the new key")
-            assert current.read_text() != replaced
             assert_signed(each, rotated["pem"])
         until(lambda: all(each.healthy_among(4) for each in frozen), "the nodes have caught up")
         for each in frozen:
