@@ -289,6 +289,8 @@ class Hub:
     """Resolves `name@host[:port]` to a member's cluster address. Raises errors.Invalid."""
     assistants: Counter[str] = field(default_factory=Counter)
     """MCP requests by client name."""
+    leaving: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Held by a `leave` that has passed its checks. The node is drained meanwhile."""
     stopping: asyncio.Event = field(default_factory=asyncio.Event)
     """Set shortly before this node stops accepting connections."""
     reopen: asyncio.Event = field(default_factory=asyncio.Event)

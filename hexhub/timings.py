@@ -69,6 +69,9 @@ class Timings:
     """A membership change fails if a required member is silent for this long."""
     copy_stall_s: float = 120.0
     """A membership change fails if no object is copied for this long."""
+    leave_drain_s: float = 7.0
+    """How long a node fails its health checks before it leaves. The chart's probe needs up to 4 s
+    to notice, and Kubernetes then updates the Service."""
     sharing_interval_s: float = 2.0
     sharing_retry_s: float = 10.0
     """The interval between tests of an unverified member. A starting member initiates one."""

@@ -118,7 +118,7 @@ def test_add_nodes(site):
 
 
 def test_replace_a_voter(site):
-    """The old node is the leader. The page's `sleep` is omitted, since there is no load balancer."""
+    """The old node is the leader."""
     old, *others = site.grow_to_three()
     new = site.start("hub4")
     for arguments, comment in site.commands("cluster.md", "Replace a voter"):

@@ -21,6 +21,7 @@ def quick_timings():
         reachability_wait_s=PATIENCE_S,
         backlog_query_s=PATIENCE_S,
         scan_settle_s=0,
+        leave_drain_s=0,
         s3_retry_s=0.01,
         backfill_retry_s=0.1,
         backfill_retry_max_s=0.1,

@@ -3,7 +3,8 @@
 1. A majority of the remaining voters must respond, and must not use other storage.
 2. With local storage, every referenced object is copied to a majority of the new voters. Further
    rounds copy the objects that were referenced meanwhile.
-3. The audit record is written. It precedes the change, because a node that left cannot write.
+3. A leaving node is drained, and the audit record is written. The record precedes the change,
+   because a node that left cannot write.
 4. The leader commits the change, unless the voters differ from those of step 2.
 5. The objects that were referenced since the last round are copied too.
 
@@ -14,8 +15,8 @@ member is instructed to send them to another voter.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import closing, suppress
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field
 from typing import Literal, TypeAlias
 
@@ -135,9 +136,10 @@ async def _apply(hub: Hub, change: MemberChange, references: References) -> Outc
         await _check_quorum(hub, change)  # a voter may have failed during the copy
     lost = [] if copy is None else await describe_lost(hub.store, copy.lost)
 
-    _check_wanted(hub, change)
-    await _record_request(hub, change, after, lost)
-    await _commit(hub, change, voter_ids)
+    async with _drained(hub, change):
+        _check_wanted(hub, change)
+        await _record_request(hub, change, after, lost)
+        await _commit(hub, change, voter_ids)
     try:
         if copy is not None:
             lost += await _verify(hub, change, copy, references)
@@ -181,6 +183,21 @@ async def _check_storage(hub: Hub, change: MemberChange, after: set[str]) -> Non
             f"the storage of {', '.join(sorted(odd & after))} differs from the cluster's, and "
             "nothing was changed: run `hexhub doctor` there and correct its settings, or remove it"
         )
+
+
+@asynccontextmanager
+async def _drained(hub: Hub, change: MemberChange) -> AsyncIterator[None]:
+    """Take a leaving node out of its load balancer, because a former member returns 503.
+
+    Unlike `hexhub cluster drain`, this stores nothing, so no failure leaves the node drained.
+    """
+    if change.action != "leave":
+        yield
+        return
+    async with hub.leaving:
+        await hub.clock.sleep(hub.clock.timings.leave_drain_s, wake=hub.stopping)
+        await _check_quorum(hub, change)  # a voter may have failed meanwhile
+        yield
 
 
 def _check_wanted(hub: Hub, change: MemberChange) -> None:

@@ -76,7 +76,7 @@ def out_of_service(hub: Hub) -> str | None:
         return "this replica cannot rejoin its cluster; see hexhub cluster status"
     if hub.stopping.is_set():
         return "stopping"
-    return "drained" if hub.node.drained else None
+    return "drained" if hub.node.drained or hub.leaving.locked() else None
 
 
 def is_stale_replica(hub: Hub) -> bool:

@@ -143,6 +143,40 @@ async def test_leave_succeeds_only_after_the_copy(cluster):
     assert b"hexhub_raft_is_leader 0.0" in metrics
 
 
+@pytest.mark.parametrize("outcome", ["leaves", "refused", "refused while drained"])
+async def test_leave_drains_the_node_only_after_its_checks_and_until_it_ends(cluster, outcome):
+    first = cluster.first
+    first.timings.leave_drain_s = 3600
+
+    async def health():
+        responses = [await first.nobody.get(f"/health/{check}") for check in ("read", "ready")]
+        return [each.value["status"] for each in responses]
+
+    await cluster.add("hub2")
+    assert (await change(first, "leave", "hub1", wait_s=0)).pending_objects
+    assert (await health())[0] == "ok"
+    cluster.unblock()
+    await cluster.add("hub3")
+    if outcome == "refused while drained":
+        await first.hub.node.drain()
+
+    leaving = asyncio.create_task(change(first, "leave", "hub1"))
+    await first.hub.clock.wait_for_sleeper(3600)
+    assert await health() == ["drained", "drained"]
+    await cluster.publish("meanwhile")
+    if outcome != "leaves":
+        await cluster.stop("hub3")
+    first.hub.clock.advance(3600)
+
+    if outcome == "leaves":
+        assert (await leaving).lost == []
+        assert first.hub.node.former_member
+        return
+    with pytest.raises(StateConflict, match="hub3"):
+        await leaving
+    assert (await health())[0] == ("ok" if outcome == "refused" else "drained")
+
+
 async def test_objects_from_just_before_the_commit_are_copied(cluster, monkeypatch):
     cluster.unblock()
     second, third = await cluster.add("hub2"), await cluster.add("hub3")
