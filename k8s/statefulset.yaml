@@ -9,7 +9,8 @@ spec:
   replicas: 3
   # All at once: a fresh cluster forms only when all of CLUSTER_EXPECT are there.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  # Without `partition`, Kubernetes can recreate a deleted pod from the previous revision.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   selector:
     matchLabels: {app.kubernetes.io/name: hexhub}
   template:

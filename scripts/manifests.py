@@ -10,7 +10,7 @@ import helm_python
 K8S = Path(__file__).resolve().parents[1] / "k8s"
 VALUES = {"secrets": {"generate": False}}
 """Only Helm can generate a secret and preserve it across upgrades."""
-HELM_ONLY = re.compile(r"^ +(checksum/|annotations: \{.helm\.sh/).*\n", re.MULTILINE)
+HELM_ONLY = re.compile(r"^ +(checksum/|annotations: \{(checksum/|.helm\.sh/)).*\n", re.MULTILINE)
 """Annotations that only Helm reads or keeps up to date."""
 
 

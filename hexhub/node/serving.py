@@ -348,9 +348,7 @@ async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) 
             done, _ = await asyncio.wait(ends, timeout=SILENT_S, return_when=FIRST_COMPLETED)
             if not done:
                 frontend.log.info(
-                    "waiting for other nodes",
-                    node=frontend.config.node_name,
-                    waits_for=cluster_members.waiting_reason(node.status()),
+                    "waiting for other nodes", node=frontend.config.node_name, **_waiting_for(node)
                 )
                 await asyncio.wait(ends, return_when=FIRST_COMPLETED)
         if not formed.done():
@@ -359,6 +357,19 @@ async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) 
         for task in (formed, stopped):
             task.cancel()
         await asyncio.gather(formed, stopped, return_exceptions=True)
+
+
+def _waiting_for(node: Node) -> dict[str, str]:
+    """Log fields. A rollout waits for this pod, so it never corrects the pods that this one needs."""
+    seen, namespace = node.status(), os.environ.get("POD_NAMESPACE")
+    if not (namespace and seen.lacks):
+        return {"waits_for": cluster_members.waiting_reason(seen)}
+    label = f"app.kubernetes.io/name={seen.node.rpartition('-')[0]}"
+    return {
+        "waits_for": seen.waits_for,
+        "advice": "after you correct a failed first installation, replace all pods: "
+        f"kubectl -n {namespace} delete pod -l {label}",
+    }
 
 
 async def _transfer_leadership(node: Node) -> None:

@@ -15,6 +15,8 @@ image:
 replicas: 3
 # Allows going from 3 to 1. Set it only after the other two members have left the cluster.
 confirmScaleDown: false
+# The revision that may restart the voters while one is not ready. The chart's error names it.
+confirmRestart: 0
 
 # Nodes that add read capacity and never vote, behind the Service NAME-replica.
 readReplicas:

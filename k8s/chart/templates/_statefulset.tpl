@@ -5,15 +5,35 @@ kind: StatefulSet
 metadata:
   name: {{ .pods.name }}
   labels: {app.kubernetes.io/name: {{ .pods.name }}}
+  annotations: {checksum/pods: {{ include "hexhub.podsChecksum" . | quote }}}
 spec:
   serviceName: {{ .pods.name }}-peers
   replicas: {{ .pods.replicas }}
   # All at once: a fresh cluster forms only when all of CLUSTER_EXPECT are there.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  # Without `partition`, Kubernetes can recreate a deleted pod from the previous revision.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   selector:
     matchLabels: {app.kubernetes.io/name: {{ .pods.name }}}
   template:
+    {{- include "hexhub.podTemplate" . }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        # Where the default class is NFS, EFS or SMB, name one of block volumes: LMDB's tables can be
+        # damaged on file systems of the network.
+{{- if .pods.storage.class }}
+        storageClassName: {{ .pods.storage.class }}
+{{- else }}
+        # storageClassName: gp3
+{{- end }}
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: {{ .pods.storage.size }}}
+{{- end }}
+
+{{- define "hexhub.podTemplate" }}
     metadata:
       labels: {app.kubernetes.io/name: {{ .pods.name }}}
       annotations:
@@ -81,18 +101,9 @@ spec:
               exec: {command: ["sleep", "5"]}
       volumes:
         {{- include "hexhub.volumes" . }}
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        # Where the default class is NFS, EFS or SMB, name one of block volumes: LMDB's tables can be
-        # damaged on file systems of the network.
-{{- if .pods.storage.class }}
-        storageClassName: {{ .pods.storage.class }}
-{{- else }}
-        # storageClassName: gp3
 {{- end }}
-        accessModes: [ReadWriteOnce]
-        resources:
-          requests: {storage: {{ .pods.storage.size }}}
+
+{{/* Changes when an upgrade restarts the pods. */}}
+{{- define "hexhub.podsChecksum" -}}
+{{ include "hexhub.podTemplate" . | fromYaml | toJson | sha256sum }}
 {{- end }}
