@@ -15,6 +15,11 @@ from hexhub.cli.node import Options
 from hexhub.config import DEFAULT, Config
 
 TLS = "/etc/hexhub/tls"
+NGINX_NAME_NOTICE = """\
+#
+# nginx resolves the node names only when it starts or reloads, and fails if one is unknown.
+# With nginx 1.27.3 or later, `hexhub gen-config nginx --resolver IP` removes both limits.
+"""
 
 
 def _template(name: str) -> str:
@@ -89,24 +94,62 @@ def _sites(config: Config) -> list[tuple[str, int]]:
     return list(dict.fromkeys(sites))
 
 
+def _parse_resolvers(_: click.Context, __: click.Parameter, given: Sequence[str]) -> list[str]:
+    resolvers = []
+    for each in given:
+        host, port = _split_port(each)
+        port = port or "53"
+        if _has_host_name(each) or not (port.isdecimal() and 0 < int(port) < 65536):
+            raise click.BadParameter(
+                f"{each!r} is not an IP address with an optional port. "
+                "Use a nameserver from the proxy's /etc/resolv.conf."
+            )
+        resolvers.append(f"{host}:{int(port)}")
+    return resolvers
+
+
 @gen_config.command("nginx")
 @node_option
+@click.option(
+    "--resolver",
+    "resolvers",
+    multiple=True,
+    metavar="IP[:PORT]",
+    callback=_parse_resolvers,
+    help="A DNS server with which to re-resolve the node names. Repeatable. "
+    "Requires nginx 1.27.3 or later.",
+)
 @click.pass_obj
-def nginx(options: Options, given: tuple[str, ...]) -> None:
+def nginx(options: Options, given: tuple[str, ...], resolvers: list[str]) -> None:
     """Print an nginx configuration to include in the http block."""
     config = options.config
-    servers = "\n".join(f"    server {each} max_fails=0;" for each in node_addresses(config, given))
+    addresses = node_addresses(config, given)
+    resolves_once = not resolvers and any(map(_has_host_name, addresses))
     name = _host(config)
     hosts, ports = map(dict.fromkeys, zip(*_sites(config), strict=True))
     text = _render_template(
         "nginx",
-        servers=servers,
+        name_notice=NGINX_NAME_NOTICE if resolves_once else "",
+        servers=_nginx_servers("hexhub", addresses, resolvers),
+        health_servers=_nginx_servers("hexhub_health", addresses, resolvers),
         names=" ".join(hosts),
         listeners="\n".join(f"    listen {port} ssl;" for port in ports),
         certificate=f"{TLS}/{name}.pem",
         key=f"{TLS}/{name}.key",
     )
     click.echo(text, nl=False)
+
+
+def _nginx_servers(upstream: str, addresses: Sequence[str], resolvers: Sequence[str]) -> str:
+    """Render an upstream's servers. With `resolvers`, nginx re-resolves their host names."""
+    names = list(filter(_has_host_name, addresses)) if resolvers else []
+    lines = [
+        f"server {each} max_fails=0{' resolve' if each in names else ''};" for each in addresses
+    ]
+    if names:
+        # `valid` overrides the records' TTL, which is ten minutes in Docker.
+        lines += [f"resolver {' '.join(resolvers)} valid=2s;", f"zone {upstream} 256k;"]
+    return "\n".join(f"    {line}" for line in lines)
 
 
 @gen_config.command("caddy")

@@ -149,3 +149,30 @@ def test_ipv6_nodes_get_brackets_and_a_port() -> None:
     options = ("--node", "[fd00::1]", "--node", "fd00::2", "--node", "[fd00::3]:4000")
     assert servers in generated("caddy", *options)
     assert servers in generated("caddy", CLUSTER_NODES="a@[fd00::1],b@fd00::2,c@[fd00::3]:5000")
+
+
+def test_ip_addresses_need_no_name_resolution() -> None:
+    nodes = ("--node", "10.0.0.1", "--node", "fd00::2", "--node", "[fd00::3]:4001")
+    for program in ("haproxy", "nginx"):
+        assert not re.search("resolv|init-addr|dns", generated(program, *nodes))
+    assert generated("nginx", *nodes, "--resolver", "10.0.0.53") == generated("nginx", *nodes)
+
+
+def test_nginx_re_resolves_names_only_with_a_resolver() -> None:
+    nodes = ("--node", "hub1", "--node", "10.0.0.2")
+    assert "--resolver IP" in generated("nginx", *nodes)
+    text = generated("nginx", *nodes, "--resolver", "fd00::53", "--resolver", "10.0.0.53:5353")
+    servers = (
+        "    server hub1:4000 max_fails=0 resolve;\n"
+        "    server 10.0.0.2:4000 max_fails=0;\n"
+        "    resolver [fd00::53]:53 10.0.0.53:5353 valid=2s;\n"
+    )
+    assert text.count(servers) == 2
+    assert "--resolver IP" not in text
+
+
+@pytest.mark.parametrize("resolver", ["", "dns.example.org", "10.0.0.53:dns", "10.0.0.53:65536"])
+def test_an_invalid_resolver_is_refused(resolver: str) -> None:
+    result = CliRunner().invoke(hexhub, ["gen-config", "nginx", "--resolver", resolver])
+    assert result.exit_code == 2
+    assert "is not an IP address" in result.stderr

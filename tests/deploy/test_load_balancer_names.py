@@ -1,9 +1,12 @@
 """The generated load balancer configurations, with nodes whose host names change in DNS."""
 
+import os
 import re
+import shutil
 import threading
 from collections import Counter
 from contextlib import ExitStack
+from pathlib import Path
 from socketserver import BaseRequestHandler, UDPServer
 
 import dns.message
@@ -113,11 +116,23 @@ def wait_for_queries(network, name):
     until(lambda: network.dns.queries[name] > before + 4, f"more queries for {name}")
 
 
-@pytest.mark.parametrize("program", ["haproxy", "caddy"])
-def test_a_proxy_starts_without_a_name_and_follows_its_address(network, program):
+def use_newest_nginx(monkeypatch):
+    """Debian 12's nginx is too old for `resolve`."""
+    link = shutil.which("newest-nginx")
+    if link is None:
+        pytest.skip("newest-nginx, a link to nginx 1.27.3 or later, is not on PATH")
+    monkeypatch.setenv("PATH", str(Path(link).resolve().parent), prepend=os.pathsep)
+
+
+@pytest.mark.parametrize("program", ["haproxy", "caddy", "nginx"])
+def test_a_proxy_starts_without_a_name_and_follows_its_address(network, program, monkeypatch):
+    options = ["--node=hub1", "--node=hub2"]
+    if program == "nginx":
+        use_newest_nginx(monkeypatch)
+        options.append(f"--resolver={NAME_SERVER}")
     network.start_node("one", "127.0.1.1")
     network.dns.records["hub1"] = "127.0.1.1"
-    proxy = network.start_proxy(program, generated(program, "--node=hub1", "--node=hub2"))
+    proxy = network.start_proxy(program, generated(program, *options))
     wait_for_nodes(proxy, "one")
 
     two = network.start_node("two", "127.0.1.2")
@@ -167,8 +182,9 @@ def test_haproxy_keeps_names_that_only_libc_resolves(network):
     assert responders(proxy) == [set(nodes)] * len(REQUESTS)
 
 
-def test_haproxy_needs_no_name_server(network):
+@pytest.mark.parametrize("program", ["haproxy", "caddy", "nginx"])
+def test_a_proxy_needs_no_name_server(network, program):
     network.start_node("listed", "127.0.1.1")
-    text = without_hold_periods(generated("haproxy", "--node=listed", "--node=unknown"))
-    proxy = network.start_proxy("haproxy", text, resolv_conf="", hosts="127.0.1.1 listed\n")
+    text = generated(program, "--node=listed")
+    proxy = network.start_proxy(program, text, resolv_conf="", hosts="127.0.1.1 listed\n")
     assert responders(proxy) == [{"listed"}] * len(REQUESTS)

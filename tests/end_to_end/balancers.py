@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import grp
+import pwd
 import re
 import socket
 import subprocess
@@ -79,7 +81,10 @@ def _nginx(generated: str, port: int, folder: Path) -> list[str]:
         f"{kind}_temp_path {folder}/{kind};"
         for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     )
+    # conda-forge's build defaults to a group that Debian does not have.
+    group = grp.getgrgid(pwd.getpwnam("nobody").pw_gid).gr_name
     (folder / "nginx.conf").write_text(
+        f"user nobody {group};\n"
         f"pid {folder}/pid; error_log {folder}/error.log; daemon off; worker_processes 1;\n"
         f"events {{}}\nhttp {{ access_log off; {temporary}\n{site}\n}}\n"
     )

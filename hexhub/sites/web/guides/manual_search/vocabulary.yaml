@@ -469,7 +469,8 @@ topics:
     leaked API key, compromised account, committed key, incident response, revoke, attacker,
     key in Git, key in a public repository, key in logs, stolen laptop
   operations/load-balancers: >-
-    HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway, 504 gateway timeout
+    HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway, 504 gateway timeout,
+    could not resolve address, host not found in upstream
   operations/migration: >-
     import packages, existing packages, bulk import, hex.pm organization, Artifactory, Nexus,
     Cloudsmith, JFrog, mini_repo, MiniRepo, Gemfury, mix hex.registry build, static registry,
