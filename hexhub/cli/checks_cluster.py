@@ -7,12 +7,13 @@ from typing import Any
 
 from hexhub.cli.checks_identity import identity_findings
 from hexhub.cli.checks_local import Finding
+from hexhub.cli.checks_upgrade import check_schema
 from hexhub.cli.cluster_state import inactivity, read_state
 from hexhub.cli.node import Failed, Options
 
 
 def check_membership(options: Options) -> Iterator[Finding]:
-    """Yield findings on this node's membership and on version differences between members."""
+    """Yield findings on this node's membership, the members' versions and the schema."""
     state = read_state(options)
     if inactive := inactivity(state):
         yield Finding("membership", "bad", *inactive)
@@ -32,6 +33,7 @@ def check_membership(options: Options) -> Iterator[Finding]:
     yield _versions(
         [each for each in state["members"] if each["version"] or not each.get("replica")]
     )
+    yield check_schema(state)
 
 
 def _replica(state: dict[str, Any]) -> Finding:
@@ -44,9 +46,11 @@ def _replica(state: dict[str, Any]) -> Finding:
 
 def _versions(members: list[dict[str, Any]]) -> Finding:
     listed = ", ".join(f"{each['name']} {each['version'] or 'unknown'}" for each in members)
-    if len({each["version"] for each in members}) == 1:
+    versions = {each["version"] for each in members}
+    if len(versions) == 1:
         return Finding("versions", "ok", listed)
-    return Finding("versions", "note", listed, "run the same version on every member")
+    action = "mixed_versions" if len(versions - {""}) > 1 else ""
+    return Finding("versions", "note", listed, "run the same version on every member", action)
 
 
 def check_background_tasks(options: Options) -> Iterator[Finding]:

@@ -40,6 +40,8 @@ class Finding:
     level: str
     said: str
     fix: str = ""
+    action: str = ""
+    """The key in `checks_upgrade.ACTIONS`, if this finding is an outstanding upgrade action."""
 
 
 def check_settings(config: Config) -> Iterator[Finding]:
@@ -80,7 +82,7 @@ def check_files_and_variables(node: LocalNode) -> Iterator[Finding]:
     for problem, fix in node_files.find_inaccessible(node):
         yield Finding("permissions", "bad", problem, fix)
     for problem, fix in node.ignored_lines:
-        yield Finding("settings", "note", problem, fix)
+        yield Finding("settings", "note", problem, fix, "ignored_settings")
     names = {*os.environ, *(node.launch.variables if node.launch else ())}
     for name, meant in find_misspelled(sorted(names)).items():
         yield Finding("settings", "note", f"{name} is not a setting", f"did you mean {meant}?")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hexhub.cli.checks_local import Finding
+from hexhub.cli.checks_upgrade import ACTIONS
 from hexhub.cli.node import Options
 
 NAMES_SHOWN = 10
@@ -43,7 +44,8 @@ def check_deprovisioning(options: Options) -> Iterator[Finding]:
         if status.get(key):  # a node before 0.5.0 reports fewer
             fix = f"{advice}; for details run `hexhub sso status`"
             level = "bad" if key == "earlier_issuers" else "note"
-            yield Finding("sso", level, f"{title}: {_names(status[key])}", fix)
+            action = key if key in ACTIONS else ""
+            yield Finding("sso", level, f"{title}: {_names(status[key])}", fix, action)
 
 
 def check_encrypted_values(options: Options) -> Iterator[Finding]:
@@ -54,4 +56,4 @@ def check_encrypted_values(options: Options) -> Iterator[Finding]:
         yield Finding("encryption", "bad", "this node still uses the previous root secret", fix)
     elif status["unreadable"]:
         problem = f"encrypted with another root secret: {_names(status['unreadable'])}"
-        yield Finding("encryption", "bad", problem, "hexhub secret repair")
+        yield Finding("encryption", "bad", problem, "hexhub secret repair", "unreadable_values")

@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from hexhub.cli.checks_identity import identity_findings
+from hexhub.cli.checks_upgrade import check_schema
 from hexhub.cli.cluster_state import inactivity, read_any_state, read_state
 from hexhub.cli.cluster_waiting import (
     print_lost,
@@ -83,6 +84,8 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
         f"applied log index {value['applied']})\n"
         f"{quorum}; the leader is {value['leader'] or 'unknown'}\n"
     )
+    if value.get("schema"):  # the public status has none
+        summary += f"{check_schema(value).said}\n"
     if behind != 0:
         summary += f"objects that this node has yet to fetch: {behind or 'unknown'}\n"
     if value.get("replica") and value["stale_seconds"]:
@@ -170,7 +173,8 @@ def _wait_for_membership(options: Options) -> None:
 def leave(options: Options, skip_copy: bool, as_json: bool) -> None:
     """Leave the cluster. This node then serves no clients until `join` or `init`.
 
-    Objects are first copied to a majority of the remaining voters, which must respond.
+    Objects are first copied to a majority of the remaining voters, which must respond. The node
+    then fails its health checks for 7 seconds, so that load balancers stop using it.
     """
     value = request_removal(options, None, skip_copy=skip_copy)
     warn_if_not_copied(value)

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import asdict, replace
+from dataclasses import replace
 from importlib.resources import files
 from string import Template
 
 import click
 
 from hexhub import snippets
-from hexhub.cli import checks_cluster, checks_local, checks_network, checks_sso
+from hexhub.cli import checks_cluster, checks_local, checks_network, checks_sso, checks_upgrade
 from hexhub.cli.checks_backups import check_backups
 from hexhub.cli.checks_local import Finding, now
 from hexhub.cli.checks_storage import check_storage
@@ -34,9 +34,15 @@ REJECTED_SHOWN = 5
 
 def run_checks(options: Options) -> Iterator[Finding]:
     """Run all checks in order. They do not modify the hub."""
+    skipped: set[str] = set()
+    found = list(_check_all(options, skipped))
+    yield from checks_upgrade.review_actions(options, found, skipped)
+
+
+def _check_all(options: Options, skipped: set[str]) -> Iterator[Finding]:
     if options.is_remote:
         node = options.request("GET", "/whoami")["node"]  # fails once for invalid credentials
-        yield from _check_hub(options)
+        yield from _check_hub(options, skipped)
         yield from check_storage(options)
         fix = "run doctor on each node's machine"
         yield Finding("machine", "note", f"not checked on {node}: {MACHINE_CHECKS}", fix)
@@ -50,15 +56,15 @@ def run_checks(options: Options) -> Iterator[Finding]:
     yield from checks_local.check_key_files(config)
     yield from checks_local.check_certificate(config)
     yield from checks_network.check_dns(config)
-    yield from _check_hub(options)
+    yield from _check_hub(options, skipped)
     yield from checks_network.check_bucket(config)
     yield from check_storage(options)
     yield from checks_network.check_smtp(config)
     yield from checks_network.check_upstream(config)
 
 
-def _check_hub(options: Options) -> Iterator[Finding]:
-    """Run the checks that only send requests to the node."""
+def _check_hub(options: Options, skipped: set[str]) -> Iterator[Finding]:
+    """Run the checks that only send requests to the node. Add those that fail to `skipped`."""
     for about, check in (
         ("node", checks_network.check_node),
         ("keys", checks_network.check_signing_key),
@@ -76,12 +82,14 @@ def _check_hub(options: Options) -> Iterator[Finding]:
         ("tasks", checks_cluster.check_background_tasks),
         ("upstreams", check_upstreams),
         ("names", check_withheld_names),
+        ("name clashes", check_removed_names),
         ("mirror", check_rejected_files),
         ("sources", check_git),
     ):
         try:
             yield from check(options)
         except Failed as error:
+            skipped.add(about)
             # A local node lacks the newer routes until it is restarted after an upgrade.
             if options.is_remote or (error.exit_code != NOT_FOUND and _is_reachable(options)):
                 yield Finding(about, "bad", f"not checked: {error}")
@@ -104,7 +112,8 @@ def check_organization_keys(options: Options) -> Iterator[Finding]:
             f"{key['name']} of {key['organization']} can no longer administer the organization, "
             "but was used for that directly or possibly through an access token"
         )
-        yield Finding("keys", "note", said, f"to restore access: {key['allow_again']}")
+        fix = f"to restore access: {key['allow_again']}"
+        yield Finding("keys", "note", said, fix, "narrowed_keys")
 
 
 def check_grants(options: Options) -> Iterator[Finding]:
@@ -117,7 +126,9 @@ def check_grants(options: Options) -> Iterator[Finding]:
     for grant in found:
         owner = f" of {grant['organization']}" if grant["organization"] else ""
         problem = f'{grant["kind"]} "{grant["name"]}"{owner} {grant["reason"]}'
-        yield Finding("grants", "note", problem, f"replace or remove it: {grant['command']}")
+        is_known = grant["created_by"].partition(":")[0] in ("user", "operator")
+        fix = f"replace or remove it: {grant['command']}"
+        yield Finding("grants", "note", problem, fix, "" if is_known else "unknown_creators")
 
 
 def check_public_packages(options: Options) -> Iterator[Finding]:
@@ -142,7 +153,9 @@ def check_public_packages(options: Options) -> Iterator[Finding]:
                 f"{owner['username']} is not a member of {name}, but can publish its package "
                 f"{owner['package']} as a direct owner"
             )
-            yield Finding("packages", "note", said, f"if unintended: {owner['command']}")
+            fix = f"if unintended: {owner['command']}"
+            action = "outside_owners" if owner["level"] == "full" else ""  # only these lost access
+            yield Finding("packages", "note", said, fix, action)
 
 
 def check_administrators(options: Options) -> Iterator[Finding]:
@@ -168,7 +181,19 @@ def check_withheld_names(options: Options) -> Iterator[Finding]:
     if names:
         said = f"cached upstream packages are withheld, so builds that use them fail: {', '.join(names)}"
         fix = f"{SERVE_AGAIN}, or if that is intended, hexhub mirror evict NAME"
-        yield Finding("names", "note", said, fix)
+        yield Finding("names", "note", said, fix, "withheld_packages")
+
+
+def check_removed_names(options: Options) -> Iterator[Finding]:
+    """Report removed packages whose names exist upstream, until an exception selects a package."""
+    rows = options.request("GET", "/names/clashes")
+    if count := sum(row.get("state", "hosted") != "hosted" for row in rows):
+        said = f"removed or reverted packages whose names exist upstream: {count}"
+        fix = (
+            "list them with hexhub package clashes, then run "
+            "hexhub package allow REPOSITORY/NAME with --wins upstream or --wins own"
+        )
+        yield Finding("name clashes", "note", said, fix, "removed_names")
 
 
 def check_rejected_files(options: Options) -> Iterator[Finding]:
@@ -212,19 +237,27 @@ def doctor(context: click.Context, as_json: bool) -> None:
     """Diagnose problems and suggest fixes.
 
     Checks settings, disk space, file limits, secrets, keys, TLS, DNS, storage, cluster members,
-    clocks, background tasks, SMTP and the upstream. Makes no changes. Exit code 1: a check failed.
+    clocks, background tasks, SMTP and the upstream. Shows the schema migration, and lists the
+    outstanding upgrade actions that it can detect. Makes no changes. Exit code 1: a check failed.
     With --hub, the checks that need the node's machine are skipped and listed.
     """
     if context.invoked_subcommand is not None:
         return
     options: Options = context.obj
     found = [replace(each, fix=with_hub(each.fix)) for each in run_checks(options)]
-    lines = []
-    for each in found:
-        lines.append(f"{LEVELS[each.level]}  {_check_name(each)}: {each.said}")
-        if each.fix and each.level != "ok":
-            lines.append(f"      fix: {each.fix}")
-    value = {"at": now().isoformat(), "findings": [_finding_json(each) for each in found]}
+    lines = [_finding_text(each) for each in found if not each.action]
+    actions = []
+    for name, findings in checks_upgrade.list_outstanding(found).items():
+        action = checks_upgrade.ACTIONS[name]
+        lines.append(f"\nUpgrade to {action.release}: {action.title} ({name})")
+        lines += map(_finding_text, findings)
+        summary = {"id": name, "release": action.release, "title": action.title}
+        actions.append({**summary, "findings": list(map(_finding_json, findings))})
+    value = {
+        "at": now().isoformat(),
+        "findings": list(map(_finding_json, found)),
+        "upgrade_actions": actions,
+    }
     show(value, as_json, "\n".join(lines))
     if any(each.level == "bad" for each in found):
         raise Failed("some checks failed", 1)
@@ -234,9 +267,15 @@ def _check_name(finding: Finding) -> str:
     return "configuration" if finding.about == "set-up" else finding.about
 
 
+def _finding_text(finding: Finding) -> str:
+    fix = f"\n      fix: {finding.fix}" if finding.fix and finding.level != "ok" else ""
+    return f"{LEVELS[finding.level]}  {_check_name(finding)}: {finding.said}{fix}"
+
+
 def _finding_json(finding: Finding) -> dict[str, str]:
     """`about` and `said` are the released names of `check` and `message`."""
-    return {"check": _check_name(finding), "message": finding.said} | asdict(finding)
+    released = {name: getattr(finding, name) for name in ("about", "level", "said", "fix")}
+    return {"check": _check_name(finding), "message": finding.said} | released
 
 
 @doctor.command("client")

@@ -10,8 +10,9 @@ from pathlib import Path
 import structlog
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
-from cluster import Node, Store
+from cluster import Node, Store, Transaction
 from cluster.files import sync_directory
+from hexhub import __version__
 from hexhub.config import Config
 from hexhub.domain.core import encryption, settings
 from hexhub.domain.operations import signing_keys
@@ -124,7 +125,7 @@ async def open_signing_key(config: Config, store: Store, root: bytes) -> RSAPriv
         wrapped = sealed.wrap(
             root, settings.SIGNING_KEY, pem, secrets.token_bytes(12), store.schema_number
         )
-        wrapped = await store.transact(settings.put_once, settings.SIGNING_KEY, wrapped)
+        wrapped = await store.transact(_create_hub, wrapped)
     key = signing_key.load_private_key(_unwrap(root, settings.SIGNING_KEY, wrapped), known=True)
     if retired:
         structlog.get_logger().warning(
@@ -137,6 +138,13 @@ async def open_signing_key(config: Config, store: Store, root: bytes) -> RSAPriv
             f"{signing_key.fingerprint(key)}."
         )
     return key
+
+
+def _create_hub(tx: Transaction, wrapped_key: bytes) -> bytes:
+    """Store the first signing key, and the release, before which no upgrade action can apply."""
+    if settings.get(tx, settings.SIGNING_KEY) is None:
+        settings.put_once(tx, settings.FIRST_RELEASE, __version__.encode())
+    return settings.put_once(tx, settings.SIGNING_KEY, wrapped_key)
 
 
 def _read_key_file(path: Path | None) -> RSAPrivateKey | None:

@@ -1,4 +1,4 @@
-"""Refuses a control while a cluster member is too old to enforce it.
+"""Reports the migration, and refuses a control while a member is too old to enforce it.
 
 Data moves to a new schema number only after every member runs a release that knows it, and older
 releases refuse that data. The stored number therefore proves what every member enforces.
@@ -6,7 +6,9 @@ releases refuse that data. The stored number therefore proves what every member 
 
 from __future__ import annotations
 
-from cluster import View
+from collections.abc import Sequence
+
+from cluster import Member, View
 from hexhub.errors import MemberTooOld
 
 SCHEMA_OF_RELEASE = {"0.2.0": 2, "0.3.0": 3, "0.4.0": 4}
@@ -15,6 +17,27 @@ SCHEMA_OF_RELEASE = {"0.2.0": 2, "0.3.0": 3, "0.4.0": 4}
 def all_members_run(view: View, release: str) -> bool:
     """Whether every current and future member runs this release or a later one."""
     return view.schema_number >= SCHEMA_OF_RELEASE[release]
+
+
+def describe_migration(stored: int, members: Sequence[Member]) -> dict[str, object]:
+    """Describe the schema migration. It waits for the same members as `Versions.upgrade`."""
+    target = max(stored, *(member.schema for member in members))
+    pending = 0 < stored < target
+    waiting_for = [
+        member.name
+        for member in members
+        # An absent replica does not count, and a replica does not know the other replicas' schemas.
+        if pending
+        and (not member.replica or (member.reachable and member.schema))
+        and (member.schema < target or not member.reachable)
+    ]
+    releases = (release for release, number in SCHEMA_OF_RELEASE.items() if number == stored)
+    return {
+        "pending": pending,
+        "target_schema": target,
+        "waiting_for": waiting_for,
+        "oldest_release": next(releases, "0.1.0"),
+    }
 
 
 def require(view: View, release: str, control: str) -> None:

@@ -7,6 +7,8 @@ from hexhub.schema import Setting
 
 SIGNING_KEY = "signing_key"
 HASHING_KEY = "hashing_key"
+FIRST_RELEASE = "first_release"
+"""The release that created the hub. Hubs from before 0.5.0 do not have it."""
 SCIM_TOKEN = "scim_token"
 """The keyed hash of the SCIM bearer token."""
 UNATTENDED = "unattended"

@@ -145,6 +145,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         s.Mail,
         s.SecretScan,
         s.SignInFailures,
+        "first_release",
         "keys_told_until",
         "unattended",
     ),

@@ -6,6 +6,7 @@ from aiohttp.web import StreamResponse
 
 from cluster import NotJoined
 from hexhub.backup import assignment
+from hexhub.domain.core import cluster_version, settings
 from hexhub.errors import Invalid, Unavailable
 from hexhub.http import parameters
 from hexhub.http.call import Call
@@ -45,6 +46,10 @@ async def show(call: Call) -> StreamResponse:
     value = cluster_members.state(
         hub.node, hub.state.current, hub.storage.behind, insider=True, backlogs=backlogs
     )
+    members = hub.node.status().members
+    with hub.store.view() as view:
+        value["migration"] = cluster_version.describe_migration(view.schema_number, members)
+        value["first_release"] = (settings.get(view, settings.FIRST_RELEASE) or b"").decode()
     has_settings = hub.backups is not None
     value["backup_voters"] = assignment.voters_with_settings(hub.node)
     value["backups_unassigned"] = assignment.is_unassigned(hub.node, has_settings=has_settings)

@@ -103,8 +103,10 @@ routes:
     missing_objects~: int|null, on_demand~: bool}],
     blobs_behind: int, version: str, disk_free: int|null, removed: bool, former_member: bool,
     state: str, state_reason: str, next_step: str, backup_voters: [str], backups_unassigned: bool,
-    drained: bool, schema: int, waits_for: str, refused: {"*": str}, suspended: str,
-    duplicates: {"*": str}, conflicts: [str], rejoin_refusal: str, set_aside: {"*": str}}
+    migration: {pending: bool, target_schema: int, waiting_for: [str], oldest_release: str},
+    first_release: str, drained: bool, schema: int, waits_for: str, refused: {"*": str},
+    suspended: str, duplicates: {"*": str}, conflicts: [str], rejoin_refusal: str,
+    set_aside: {"*": str}}
   GET /cluster/safety: {safe: bool, waits_for: str, voters: int, lost: [{used_by: str, object: str,
     mirror: bool}]}
   GET /cluster/clocks: {"*": float|null}

@@ -268,7 +268,7 @@ async def test_a_check_that_times_out_on_a_running_node_fails(tmp_path, monkeypa
     def time_out(options):
         raise ConnectionFailed("timed out")
 
-    monkeypatch.setattr(doctor, "run_checks", doctor._check_hub)
+    monkeypatch.setattr(doctor, "run_checks", lambda options: doctor._check_hub(options, set()))
     monkeypatch.setattr(checks_network, "check_node", lambda options: ())
     monkeypatch.setattr(doctor, "check_backups", time_out)
     async with operated(tmp_path) as node:

@@ -1,0 +1,70 @@
+"""`doctor` and `cluster status` on the data, members and CLI of earlier releases."""
+
+import json
+
+import pytest
+
+from hexhub.schema import schema
+from tests.support.members import start
+from tests.support.node import ROOT, RunningNode
+from tests.support.polling import until
+from tests.upgrade import releases
+from tests.upgrade.test_rolling_upgrade import upgrade
+from tests.upgrade.test_upgrade import FORMATS, unpack
+from tests.upgrade.write import HERE, SECRET
+
+MIGRATED = f"the data is at schema {schema.number}, and no migration is pending"
+
+
+def report(node):
+    value = json.loads(node.try_command("doctor", "--json").stdout)
+    findings = {each["about"]: each for each in value["findings"]}
+    return findings, [each["id"] for each in value.get("upgrade_actions", ())]
+
+
+@pytest.mark.parametrize("number", FORMATS)
+def test_saved_data_is_migrated_and_every_action_is_checked(number, tmp_path):
+    unpack(HERE / f"format-{number}.tar.gz", tmp_path / "data")
+    node = RunningNode(tmp_path, {"SECRET_KEY_BASE": SECRET, "HEXHUB_README_PICTURES": "false"})
+    try:
+        findings, actions = report(node)
+        assert findings["schema"]["said"].startswith(MIGRATED)
+        assert (findings["upgrade"]["level"], actions) == ("ok", [])
+        assert node.operator("GET", "/cluster")["first_release"] == ""
+    finally:
+        assert node.stop() == 0
+
+
+def test_a_rolling_upgrade_reports_the_migration_and_then_the_actions(tmp_path):
+    old = releases.check_out(releases.FOURTH)
+    members = start(tmp_path, 2, root=old, CLUSTER_EXPECT="2", HEXHUB_README_PICTURES="false")
+    try:
+        members.wait_until_healthy()
+        first, last = members
+        client = "client add portal --redirect-uri https://portal.example/back --scope api:read"
+        first.command(*client.split())
+        upgrade(first, members)
+        waiting = "to schema 4 waits for hub2; until then, a member can be downgraded to 0.3.0"
+        assert waiting in first.command("cluster", "status")
+        findings, actions = report(first)
+        assert waiting in findings["schema"]["said"]
+        assert actions == ["mixed_versions", "unknown_creators"]
+
+        last.root = ROOT  # only the CLI
+        findings, _ = report(last)
+        assert findings["schema"]["level"] == findings["upgrade"]["level"] == "note"
+        assert "did not complete: names, packages" in findings["upgrade"]["said"]
+
+        upgrade(last, members)
+        until(lambda: MIGRATED in first.try_command("cluster", "status").text, "the migration")
+        assert report(first)[1] == ["unknown_creators"]
+        command = report(first)[0]["grants"]["fix"].partition(": hexhub ")[2]
+        first.command(*command.split())
+        findings, actions = report(first)
+        assert (findings["upgrade"]["level"], actions) == ("ok", [])
+
+        first.root = releases.check_out(releases.FIFTH)  # only the CLI
+        assert "has a quorum" in first.command("cluster", "status")
+        assert report(first)[0]["versions"]["level"] == "ok"
+    finally:
+        members.stop()
