@@ -55,7 +55,8 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
         fix = "complete them; docs/operations/upgrade.md also lists those that doctor cannot detect"
         yield Finding("upgrade", "note", f"outstanding actions: {count}", fix)
     else:
-        yield Finding("upgrade", "ok", "no outstanding action was detected")
+        scope = " in the hub's data" if options.is_remote else ""  # the settings were not read
+        yield Finding("upgrade", "ok", f"no outstanding action was detected{scope}")
 
 
 def _first_release(options: Options) -> tuple[int, ...]:

@@ -36,7 +36,6 @@ def test_documented_installation_and_storage_commands_work(
         pages = (
             "install",
             "reverse-proxy",
-            "upgrade",
             "storage",
             "garbage-collection",
             "storage-verification",
@@ -44,17 +43,12 @@ def test_documented_installation_and_storage_commands_work(
         for line in (line for page in pages for line in lines(f"operations/{page}.md")):
             if line.startswith(ELSEWHERE) or line == "hexhub serve":  # it runs already
                 continue
-            if line == "hexhub serve --dry-run":
-                assert node.stop() == 0
             output = node.try_command(*shlex.split(line)[1:])
             assert output.code == 0 or line == "hexhub doctor", (line, output)
             said[line] = output.stdout
-            if line == "hexhub serve --dry-run":
-                node.restart()
         assert said["hexhub health ready"] == "ok\n"
         assert "bad" not in said["hexhub doctor"].split(), said["hexhub doctor"]
         assert said["hexhub doctor client"].startswith("#!/bin/sh")
-        assert "no migration is needed" in said["hexhub serve --dry-run"]
         assert ", 1 copied" in said["hexhub storage migrate --to s3"]
         assert "bytes on disk before" in said["hexhub compact"]
         # The end of moving to the bucket, as the page says it.

@@ -1,0 +1,64 @@
+"""The commands of docs/operations/upgrade.md upgrade the previous release, and roll it back."""
+
+import re
+import shlex
+import subprocess
+
+import pytest
+
+from hexhub import __version__
+from tests.support.members import start
+from tests.support.node import ROOT
+from tests.upgrade import releases
+from tests.upgrade.test_upgrade import check
+from tests.upgrade.write import fill
+
+PAGE = (ROOT / "docs/operations/upgrade.md").read_text()
+
+
+def run_block(block, node, release, folder):
+    """Run a block on a node, and return its last output. Only systemctl and pip are simulated."""
+    output = ""
+    for line in map(str.strip, block.strip().splitlines()):
+        line = line.replace("/etc/hexhub", str(folder)).replace("/backup/", f"{folder}/backup/")
+        if line == "systemctl stop hexhub":
+            assert node.stop() == 0
+        elif line == "systemctl start hexhub":
+            node.launch()  # the next step must wait for it
+        elif "pip install" in line:
+            assert f"hexhub-{__version__}-" in line
+            node.root = release
+        elif line.startswith("hexhub "):
+            output = node.command(*shlex.split(line)[1:])
+        else:
+            subprocess.run(["sh", "-ec", line], check=True)
+    return output
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_the_procedure_and_its_rollback(tmp_path, count):
+    backup, install, wait, status, doctor = re.findall(r"```sh\n(.*?)```", PAGE, re.S)
+    old = releases.check_out(releases.PREVIOUS)
+    members = start(tmp_path, count, together=count > 1, root=old, HEXHUB_README_PICTURES="false")
+    try:
+        members.wait_until_healthy()
+        fill(members.leader)
+        plan = run_block(backup, members.nodes[0], old, tmp_path)
+        by_name = {node.name: node for node in members}
+        order = [by_name[name] for name in re.findall(r"^\d\. (\w+):", plan, re.M)]
+        assert len(order) == count
+        for node in order:
+            assert "no migration is needed" in run_block(install, node, ROOT, tmp_path)
+            run_block(wait, node, ROOT, tmp_path)
+        shown = run_block(status, order[-1], ROOT, tmp_path)
+        assert shown.count(f" {__version__}") == count
+        assert "no migration is pending" in shown
+        for node in members:
+            assert "no outstanding action" in run_block(doctor, node, ROOT, tmp_path)
+        check(order[0])
+
+        for node in order:
+            run_block(install + wait, node, old, tmp_path)
+            assert node.request("GET", "/tarballs/decimal-1.2.0.tar").status == 200
+    finally:
+        members.stop()
