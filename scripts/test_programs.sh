@@ -40,7 +40,8 @@ install_test_programs() {
   # The production page installs this package, which python3.N-venv alone does not satisfy.
   dpkg -s python3-venv >/dev/null 2>&1 || install_apt_programs ensurepip:python3-venv
   install_conda_programs tools "${CONDA_RELEASE_PROGRAMS[@]}"
-  install_newest_python
+  install_newest python "python-$NEWEST_PYTHON" "python=$NEWEST_PYTHON" bin
+  install_newest nginx nginx nginx sbin # Debian 12's cannot resolve names again
 }
 
 # find_missing PROGRAM[:PACKAGE]...: fills the caller's `missing` and `packages`; fails if none is.
@@ -138,12 +139,11 @@ install_conda_programs() {
   done
 }
 
-# The name avoids `python3.N`, which may be a version manager's shim that runs nothing.
-install_newest_python() {
-  local environment=python-$NEWEST_PYTHON
-  [ -x "$PROGRAMS_DIR/$environment/bin/python" ] ||
-    conda_install "$environment" "python=$NEWEST_PYTHON" || return 0
-  ln -sf "../$environment/bin/python" "$PROGRAMS_DIR/bin/newest-python"
+# install_newest PROGRAM ENVIRONMENT PACKAGE DIRECTORY: links it as `newest-PROGRAM`, so that it does
+# not hide the system's. `python3.N` could also be a version manager's shim that runs nothing.
+install_newest() {
+  [ -x "$PROGRAMS_DIR/$2/$4/$1" ] || conda_install "$2" "$3" || return 0
+  ln -sf "../$2/$4/$1" "$PROGRAMS_DIR/bin/newest-$1"
 }
 
 # install_hex_clients default|release: private copies of Debian 13's Hex (2.0.6) and, for the

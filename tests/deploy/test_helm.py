@@ -148,6 +148,54 @@ def test_scaling_below_the_quorum_is_refused(run, render, installed):
     assert render("{replicas: 1, confirmScaleDown: true}", *existing)
 
 
+READY = {"conditions": [{"type": "Ready", "status": "True"}]}
+RESTART = "{LOG_LEVEL: warning}"
+
+
+def container(**status):
+    return {"conditions": [{"type": "Ready", "status": "False"}], "containerStatuses": [status]}
+
+
+@pytest.mark.parametrize(
+    ("voter", "status", "revision", "values", "is_refused"),
+    [
+        (1, container(state={"running": {}}), "a", f"settings: {RESTART}", True),
+        (
+            0,
+            container(state={"waiting": {"reason": "ContainerCreating"}}),
+            "a",
+            "url: http://b",
+            True,
+        ),
+        (0, None, "a", f"settings: {RESTART}", True),
+        (1, None, "a", f"{{settings: {RESTART}, confirmRestart: 7}}", True),
+        (1, None, "a", f"{{settings: {RESTART}, confirmRestart: 1}}", False),
+        (1, None, "a", "readReplicas: {count: 1}", False),
+        (2, None, "a", f"settings: {RESTART}", False),
+        (1, None, "unfinished", f"settings: {RESTART}", False),
+        (1, container(state={"waiting": {"reason": "ErrImagePull"}}), "a", "url: http://b", False),
+        (1, container(lastState={"terminated": {"exitCode": 137}}), "a", "url: http://b", False),
+        (1, {"conditions": [{"type": "", "reason": "Unschedulable"}]}, "a", "url: http://b", False),
+    ],
+)
+def test_a_restart_beside_an_unready_voter_is_refused_unless_it_may_be_the_repair(
+    run, render, installed, voter, status, revision, values, is_refused
+):
+    existing = ("--set", "secrets.existing=vault", *LIVE)
+    installed["/api/v1/namespaces/default/secrets/vault"] = {"apiVersion": "v1", "kind": "Secret"}
+    voters = render("{}", *existing)["StatefulSet", "hexhub"]
+    voters["status"] = {"readyReplicas": 2, "currentRevision": "a", "updateRevision": revision}
+    installed["/apis/apps/v1/namespaces/default/statefulsets/hexhub"] = voters
+    for number in range(3):
+        if found := status if number == voter else READY:
+            pod = {"apiVersion": "v1", "kind": "Pod", "status": found}
+            installed[f"/api/v1/namespaces/default/pods/hexhub-{number}"] = pod
+    template = ("helm", "template", "hexhub", CHART, "--values=-", *existing)
+    output = run(*template, stdin=values, code=int(is_refused))
+    assert (f"hexhub-{voter} is not ready" in output) == is_refused
+    assert ("--set confirmRestart=1" in output) == is_refused
+
+
 @pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0", "0.4.0"])
 def test_new_defaults_apply_with_the_values_of_a_release(run, tmp_path, released_charts, version):
     """`helm upgrade --reuse-values` replaces the chart's defaults with the installed values."""

@@ -10,7 +10,6 @@ import contextlib
 import json
 import os
 import subprocess
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,77 +17,23 @@ import pytest
 from packaging.utils import canonicalize_name
 
 from hexhub import __version__
+from tests.deploy.images import Engine, engine_with_base
 from tests.ports import free_ports
-from tests.programs import cannot, require
+from tests.programs import require
 from tests.support import packages
 from tests.support.node import ROOT, request
 from tests.support.polling import until
 
 pytestmark = pytest.mark.timeout(1200)
 
-BASE = "docker.io/library/python:3.11-slim"
 IMAGE = "localhost/hexhub"
-TRUST = ("/etc/ssl/certs", "/etc/pip.conf")
-"""What a build here needs to reach the package index, where there is such."""
-
-
-class Engine:
-    """buildah and podman over a store of images of their own."""
-
-    def __init__(self, images: Path, run: str) -> None:
-        self._store = ["--root", str(images), "--runroot", run]
-
-    def command(self, program: str, *arguments: str) -> list[str]:
-        extra = ["--cgroup-manager", "cgroupfs"] if program == "podman" else []
-        return [program, *extra, "--storage-driver", "vfs", *self._store, *arguments]
-
-    def do(self, program: str, *arguments: str, timeout_s: float = 900) -> str:
-        done = subprocess.run(
-            self.command(program, *arguments),
-            capture_output=True,
-            text=True,
-            timeout=timeout_s,
-            check=False,
-            env={**os.environ, "BUILDAH_ISOLATION": "chroot"},
-        )
-        assert done.returncode == 0, (arguments, done.stdout[-2000:], done.stderr[-2000:])
-        return done.stdout.strip()
 
 
 @pytest.fixture(scope="module")
 def engine() -> Iterator[Engine]:
-    """An engine that holds the base and the image built from the checkout's own Dockerfile."""
-    if os.geteuid() != 0:
-        cannot("images are built as root here")
-    for program in ("buildah", "mmdebstrap"):
-        require(program)
-    # podman needs a short path, and the images are too large to retain after a failure.
-    with tempfile.TemporaryDirectory() as temporary:
-        folder = Path(temporary)
-        folder.chmod(0o755)  # apt downloads as another user
-        base = folder / "base.tar"
-        include = "--include=python3.11,python3.11-venv,python-is-python3,ca-certificates"
-        subprocess.run(
-            [
-                "mmdebstrap",
-                "--quiet",
-                "--variant=apt",
-                f"{include},passwd",
-                "bookworm",
-                str(base),
-            ],
-            check=True,
-            timeout=900,
-        )
-        engine = Engine(folder / "images", str(folder / "run"))
-        work = engine.do("buildah", "from", "scratch")
-        engine.do("buildah", "add", "--quiet", work, str(base), "/")
-        base.unlink()
-        engine.do("buildah", "config", "--env", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", work)
-        engine.do("buildah", "commit", "--quiet", "--rm", work, BASE)
-        trust = [f"--volume={path}:{path}:ro" for path in TRUST if Path(path).exists()]
-        build = ["bud", "--pull-never", "--network", "host", "--format", "docker", *trust]
-        engine.do("buildah", *build, "--tag", IMAGE, str(ROOT))
+    """An engine with the image of the checkout's Dockerfile."""
+    with engine_with_base() as engine:
+        engine.build(IMAGE, ROOT)
         yield engine
 
 

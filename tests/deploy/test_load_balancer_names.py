@@ -18,6 +18,7 @@ import pytest
 from tests.deploy.test_gen_config import generated
 from tests.deploy.test_load_balancers import BROWSER, FakeNode
 from tests.end_to_end import balancers
+from tests.programs import require
 from tests.support.own_network import own_network
 from tests.support.polling import until
 
@@ -118,9 +119,8 @@ def wait_for_queries(network, name):
 
 def use_newest_nginx(monkeypatch):
     """Debian 12's nginx is too old for `resolve`."""
+    require("newest-nginx")
     link = shutil.which("newest-nginx")
-    if link is None:
-        pytest.skip("newest-nginx, a link to nginx 1.27.3 or later, is not on PATH")
     monkeypatch.setenv("PATH", str(Path(link).resolve().parent), prepend=os.pathsep)
 
 

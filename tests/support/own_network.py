@@ -35,6 +35,14 @@ def own_network() -> Iterator[None]:
         os.close(before)
 
 
+@contextmanager
+def network_of(pid: int) -> Iterator[None]:
+    """Move this thread, and all processes and threads that it starts, into a process's network."""
+    with own_network(), Path(f"/proc/{pid}/ns/net").open("rb") as other:
+        assert ctypes.CDLL(None).setns(other.fileno(), CLONE_NEWNET) == 0
+        yield
+
+
 def with_hosts(hosts: Path, script: str) -> list[str]:
     """The command that runs lines of bash where `hosts` is /etc/hosts."""
     bound = f"mount --bind '{hosts}' /etc/hosts && exec bash -euo pipefail -c \"$1\""

@@ -1,0 +1,1 @@
+"""The manual's Kubernetes and Compose procedures, with real containers."""
