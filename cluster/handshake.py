@@ -14,7 +14,6 @@ from __future__ import annotations
 import asyncio
 import hmac
 import socket
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
@@ -27,6 +26,7 @@ from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from cluster import host_names
 from cluster.configuration import name_of
 from cluster.errors import DECODE_ERRORS, LinkRefused
 
@@ -209,7 +209,7 @@ async def dial(address: Address, key: bytes, hello: Hello) -> Link:
     """
     loop = asyncio.get_running_loop()
     async with asyncio.timeout(HANDSHAKE_SECONDS):
-        connection = await _connect(await loop.getaddrinfo(*address, type=socket.SOCK_STREAM))
+        connection = await _connect(await host_names.resolve(*address))
         try:
             handshake = InitiatorHandshake(key)
             await loop.sock_sendall(connection, handshake.first)
@@ -273,9 +273,7 @@ async def _read_hello(link: Link) -> Hello:
     return msgspec.structs.replace(hello, name=name_of(hello.member) or hello.name)
 
 
-async def _connect(
-    found: Sequence[tuple[int, int, int, str, tuple[object, ...]]],
-) -> socket.socket:
+async def _connect(found: host_names.Addresses) -> socket.socket:
     error: OSError = OSError("the host name did not resolve")
     for family, kind, proto, _, where in found:
         connection = socket.socket(family, kind, proto)
