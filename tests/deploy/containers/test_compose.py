@@ -49,6 +49,7 @@ def shell(socket, tmp_path):
     environment = {"DOCKER_HOST": f"unix://{socket}", "HEXHUB_VERSION": __version__}
     shell = machine.Shell(folder, environment, DIAGNOSE)
     yield shell
+    print(shell.diagnosis())
     shell("docker compose --profile cluster down --volumes --timeout 0")
 
 

@@ -110,7 +110,7 @@ def test_the_same_command_repairs_the_plain_manifests(shell):
     replace("statefulset.yaml", "hexhub:latest", f"registry.example.com/hexhub:{__version__}")
     replace("config.yaml", "\ndata:\n", '\ndata:\n  UPSTREAM_ENABLED: "false"\n')
     shell("kubectl apply -k k8s/")
-    shell.until("kubectl get events | grep 'anti-affinity rules'")
+    shell.until("kubectl get pods -o yaml | grep anti-affinity")
     replace("statefulset.yaml", "      affinity:.*?(?=      containers:)", "")
     shell("kubectl apply -k k8s/")
     shell(*section("Correct a failed installation"))
