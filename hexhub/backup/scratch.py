@@ -1,11 +1,18 @@
-"""Chooses the directory for temporary files that grow with the data."""
+"""The directory for temporary files that grow with the data."""
 
 from __future__ import annotations
 
+import fcntl
 import os
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from cluster.files import free_bytes
+
+PREFIX = "hexhub-scratch-"
 
 
 def parent() -> Path | None:
@@ -20,6 +27,35 @@ def parent() -> Path | None:
     if _is_writable(chosen) and free_bytes(Path(chosen)) > 2 * free_bytes(Path(data_dir)):
         return None
     return Path(data_dir)
+
+
+@contextmanager
+def directory(inside: Path | None) -> Iterator[Path]:
+    """Yield a private directory, which is locked while it is in use. Raises OSError."""
+    if inside is not None:
+        delete_abandoned(inside)
+    with tempfile.TemporaryDirectory(prefix=PREFIX, dir=inside) as folder, _opened(folder) as lock:
+        with suppress(OSError):  # on a file system without locks, nothing counts as abandoned
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        yield Path(folder)
+
+
+def delete_abandoned(inside: Path) -> None:
+    """Delete the directories of killed processes. Unlike `/tmp`, DATA_DIR outlives a pod."""
+    for folder in inside.glob(f"{PREFIX}*"):
+        with suppress(OSError), _opened(folder) as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if any(folder.iterdir()):  # the owner of an empty one may be about to lock it
+                shutil.rmtree(folder)
+
+
+@contextmanager
+def _opened(folder: Path | str) -> Iterator[int]:
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
 
 
 def _is_writable(folder: str) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -42,8 +41,8 @@ def scratch_directory() -> Iterator[Path]:
     """Yield a private directory for a backup's tables. Raises Unavailable if a write fails."""
     parent = scratch.parent()
     try:
-        with tempfile.TemporaryDirectory(prefix="hexhub-verify-", dir=parent) as folder:
-            yield Path(folder)
+        with scratch.directory(parent) as folder:
+            yield folder
     except (OSError, DiskFull, DiskFailed) as error:
         where = parent or "the temporary directory"
         raise Unavailable(

@@ -14,7 +14,7 @@ import structlog
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
 from hexhub import __version__
-from hexhub.backup import copied_tables
+from hexhub.backup import copied_tables, scratch
 from hexhub.backup.restore import is_interrupted
 from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.config import Config
@@ -345,6 +345,7 @@ async def _open_tables(
 
 
 async def _open_files(stack: AsyncExitStack, config: Config, node: Node, clock: Clock) -> _Files:
+    await asyncio.to_thread(scratch.delete_abandoned, config.data_dir)
     spool = Spool(config.data_dir / "spool")
     storage = await open_member_storage(config, node, spool, clock)
     stack.push_async_callback(storage.close)

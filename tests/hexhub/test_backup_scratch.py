@@ -3,6 +3,7 @@
 import pytest
 
 from hexhub.backup import scratch
+from tests.hexhub import hubs
 
 
 @pytest.mark.parametrize(
@@ -26,3 +27,30 @@ def test_the_scratch_directory(tmp_path, monkeypatch, variables, temporary_free,
         monkeypatch.setenv(name, str(tmp_path / folder))
     monkeypatch.setattr(scratch, "free_bytes", lambda at: 1 if at == data_dir else temporary_free)
     assert scratch.parent() == (data_dir if uses_data_dir else None)
+
+
+def abandon(data_dir):
+    folder = data_dir / f"{scratch.PREFIX}killed"
+    folder.mkdir(parents=True)
+    (folder / "tables").write_text("rows")
+    return folder
+
+
+def test_only_abandoned_directories_are_deleted(tmp_path):
+    (tmp_path / "objects").mkdir()
+    (tmp_path / "objects/tarball").write_text("content")
+    (tmp_path / f"{scratch.PREFIX}link").symlink_to("objects")
+    with scratch.directory(tmp_path) as used:
+        (used / "tables").write_text("rows")
+        abandoned = abandon(tmp_path)
+        with scratch.directory(tmp_path):
+            assert not abandoned.exists()
+        assert (used / "tables").exists()
+    assert not used.exists()
+    assert (tmp_path / "objects/tarball").exists()
+
+
+async def test_a_starting_node_deletes_abandoned_directories(tmp_path):
+    abandoned = abandon(tmp_path / "data")
+    async with hubs.running(tmp_path):
+        assert not abandoned.exists()
