@@ -54,8 +54,6 @@ services:
     image: haproxy:lts
     profiles: [cluster]
     depends_on: [hub1, hub2, hub3]
-    # Docker forwards a stopped node's name to the host's DNS, whose timeouts would delay the start.
-    dns_opt: ["timeout:1", "attempts:1"]
     networks: {inside: {ipv4_address: 172.30.40.254}}
     ports: ["127.0.0.1:4000:4000"]
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]

@@ -15,6 +15,10 @@ from hexhub.cli.node import Options
 from hexhub.config import DEFAULT, Config
 
 TLS = "/etc/hexhub/tls"
+HAPROXY_LOOKUPS = """\
+    # At startup, each server line waits for its own lookup of a name that times out.
+    presetenv RES_OPTIONS "timeout:1 attempts:2"
+"""
 NGINX_NAME_NOTICE = """\
 #
 # nginx resolves the node names only when it starts or reloads, and fails if one is unknown.
@@ -186,7 +190,7 @@ def haproxy(options: Options, given: tuple[str, ...]) -> None:
     config = options.config
     addresses = node_addresses(config, given)
     sections = [_haproxy_backends(addresses, "", "init-addr libc,none")]
-    routing = {"choose_pool": "", "pool": "", "other_requests": ""}
+    routing = {"lookups": "", "choose_pool": "", "pool": "", "other_requests": ""}
     if any(map(_has_host_name, addresses)):
         # One set of servers cannot do both. HAProxy disables a server with `resolvers` once DNS
         # has not known its name for the `hold` period, which is at most 24 days, even if libc
@@ -198,6 +202,7 @@ def haproxy(options: Options, given: tuple[str, ...]) -> None:
         ]
         pool = "%[var(txn.pool)]"
         routing = {
+            "lookups": HAPROXY_LOOKUPS,
             "choose_pool": _template("haproxy_choose_pool"),
             "pool": pool,
             "other_requests": f"    use_backend {pool}writes\n",
