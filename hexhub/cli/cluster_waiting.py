@@ -61,6 +61,9 @@ def request_change(options: Options, path: str, *, skip_copy: bool = False) -> d
             value: dict[str, Any] = options.request("POST", path, query=query, timeout_s=REQUEST_S)
         except NotConnected:
             raise
+        except KeyboardInterrupt:  # a proxy or a forwarding node does not pass on the disconnect
+            click.echo("The change may still take effect: check `hexhub cluster status`.", err=True)
+            raise
         except ConnectionFailed as error:
             text = f"{error}. The outcome is unknown: check `hexhub cluster status` on a member"
             raise ConnectionFailed(text) from None

@@ -196,6 +196,8 @@ async def _drained(hub: Hub, change: MemberChange) -> AsyncIterator[None]:
         return
     async with hub.leaving:
         await hub.clock.sleep(hub.clock.timings.leave_drain_s, wake=hub.stopping)
+        if hub.stopping.is_set():
+            raise Unavailable("this node is stopping, and nothing was changed: start it and retry")
         await _check_quorum(hub, change)  # a voter may have failed meanwhile
         yield
 
