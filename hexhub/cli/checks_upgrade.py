@@ -9,7 +9,7 @@ from typing import Any
 
 from hexhub import __version__
 from hexhub.cli.checks_local import Finding
-from hexhub.cli.cluster_state import read_state
+from hexhub.cli.cluster_state import inactivity, read_state
 from hexhub.cli.node import Failed, Options
 
 
@@ -48,7 +48,8 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
         applicable = {name for name, each in ACTIONS.items() if _order(each.release) > first}
         found = [each if each.action in applicable else replace(each, action="") for each in found]
     yield from found
-    if checks := ", ".join(sorted(incomplete & {each.check for each in ACTIONS.values()})):
+    needed = {"schema", *(each.check for each in ACTIONS.values())}
+    if checks := ", ".join(sorted(incomplete & needed)):
         said = f"actions may be missing, because these checks did not complete: {checks}"
         yield Finding("upgrade", "note", said, "run doctor again on a running, upgraded node")
     elif count := len(list_outstanding(found)):
@@ -81,6 +82,8 @@ def check_schema(state: dict[str, Any]) -> Finding:
     """Report the stored schema, its migration, and which releases can still open the data."""
     if not state.get("schema"):
         return Finding("schema", "note", "not checked: the node did not report a schema")
+    if inactivity(state) or state.get("suspended"):
+        return Finding("schema", "note", "not checked: this node lacks the hub's current data")
     stored = f"the data is at schema {state['schema']}"
     migration = state.get("migration")
     if migration is None:

@@ -180,6 +180,14 @@ def test_an_unknown_migration_is_not_a_success_and_promises_no_downgrade():
         assert (found.level, "downgraded" in found.said) == ("note", False)
 
 
+@pytest.mark.parametrize("inactive", [{"former_member": True}, {"suspended": "a copy is running"}])
+def test_a_node_without_the_current_data_reports_no_success(inactive):
+    migration = cluster_version.describe_migration(4, [member("a", 4)])
+    schema = checks_upgrade.check_schema({"schema": 4, "migration": migration} | inactive)
+    found = checks_upgrade.review_actions(None, [schema], set())
+    assert [(each.about, each.level) for each in found] == [("schema", "note"), ("upgrade", "note")]
+
+
 def test_the_upgrade_page_marks_each_action_under_its_release():
     sections = PAGE.read_text().split("\n## Upgrade ")
     for name, action in checks_upgrade.ACTIONS.items():
