@@ -22,6 +22,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Handler
 from hexhub.sites.operator import standard_names
 from hexhub.sites.operator.error_details import explain_error
+from hexhub.sites.operator.specs import check_parameters
 
 READ = Access("a hub administrator with admin:read", credentials=True, operator=True)
 """The route changes nothing, and returns no secret and no package content."""
@@ -58,10 +59,12 @@ def require_unrevoked(call: Call) -> None:
 async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
     """Run the handler and return errors in the API's JSON format, with added detail."""
     try:
-        if call.hub.node.replica and not is_remote(call) and _changes_tables(call):
-            # A transaction that finds nothing to change is not validated against the log. The
-            # admin API has already caught up to check the credential.
-            await call.hub.store.barrier()
+        # The admin API validates before it starts a job, and catches up to check the credential.
+        if not is_remote(call):
+            check_parameters(call)
+            if call.hub.node.replica and _changes_tables(call):
+                # A transaction that finds nothing to change is not validated against the log.
+                await call.hub.store.barrier()
         return await _add_standard_names(call, await handler(call))
     except (HubError, ClusterError) as error:
         detailed = explain_error(call, error) if isinstance(error, HubError) else error

@@ -10,19 +10,24 @@ from aiohttp.web import StreamResponse
 
 from cluster import ClusterError
 from hexhub.domain.accounts import permissions
-from hexhub.domain.core import audit, validation
-from hexhub.errors import BadRequest, Forbidden, HubError, Invalid
-from hexhub.formats.spelling import suggestion
+from hexhub.domain.core import audit
+from hexhub.errors import BadRequest, Forbidden, HubError
 from hexhub.http import auth, bodies, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler, Pipeline, Route
 from hexhub.sites.operator import remote_execution
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, require_unrevoked
-from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, spec_of
+from hexhub.sites.operator.specs import (
+    BYTES,
+    ECHOED_LENGTH_MAX,
+    JSON,
+    Spec,
+    check_parameters,
+    spec_of,
+)
 from hexhub.sites.shared import admin_networks
 
 LOCAL_ONLY = "This operation is not available remotely. Run the command on the node, without --hub."
-ECHOED_LENGTH_MAX = 255
 SECRET_FIELDS = frozenset({"key", "passphrase", "password", "private_key", "secret"})
 
 
@@ -70,33 +75,7 @@ async def _read_parameters(call: Call, spec: Spec) -> None:
     call.body = await bodies.parse(request, bodies.PARSED_SIZE_MAX, strict=True)
     if request.body_exists and not spec.upload:
         require_unrevoked(call)
-    parameters.reject_unsupported_dry_run(call)
-    if not spec.checks_unknown_fields:
-        _reject_unknown_fields(call, spec)
-    validation.check(
-        {name: _problem(call.body.get(name), kind) for name, kind in spec.body.items()}
-        | {name: _problem(call.query.get(name), kind) for name, kind in spec.query.items()}
-    )
-
-
-def _reject_unknown_fields(call: Call, spec: Spec) -> None:
-    """Raise Invalid, because a misspelled field would silently select its default."""
-    for name in call.body:
-        if name not in spec.body and name not in parameters.DRY_RUN:
-            shown = name[:ECHOED_LENGTH_MAX]
-            raise Invalid({shown: f"is unknown{suggestion(shown, tuple(spec.body))}"})
-
-
-def _problem(value: object, kind: object) -> str | None:
-    if value is None:
-        return validation.BLANK if is_required(kind) else None
-    if kind is bool:
-        return None  # `parameters.flag` validates it
-    try:
-        msgspec.convert(value, kind)
-    except msgspec.ValidationError as error:
-        return str(error).replace("Expected", "expected", 1)
-    return None
+    check_parameters(call)
 
 
 async def _run(inner: Pipeline, handler: Handler, call: Call) -> StreamResponse:

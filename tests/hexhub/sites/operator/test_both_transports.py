@@ -1,0 +1,53 @@
+"""The control socket validates every request as the admin API does."""
+
+import re
+
+import aiohttp
+
+from hexhub.local import control_socket
+from hexhub.schema import AuditRecord
+from hexhub.sites import operator
+from hexhub.sites.operator.pipeline import LOCAL
+from hexhub.sites.operator.specs import is_required, spec_of
+from tests.hexhub.cli.commands import operated
+
+
+def invalid_bodies(spec):
+    """Yield bodies that a declaration excludes, each with the status and the field of its error."""
+    if not spec.checks_unknown_fields:
+        yield {"admn": False}, 422, "admn"
+    if not spec.has_dry_run:
+        yield {"dry_run": True}, 400, None
+    for name, kind in spec.body.items():
+        if is_required(kind):
+            yield {}, 422, name
+
+
+async def test_both_transports_reject_what_a_declaration_excludes(tmp_path):
+    async with operated(tmp_path, rate_limits="false") as node:
+        root = await node.hub.user("root", admin=True, permissions=("admin",))
+        await node.hub.user("mara")
+
+        def count_records():
+            with node.hub.hub.store.view() as view:
+                return sum(1 for _ in view.scan(AuditRecord))
+
+        before = count_records()
+        with control_socket.short_path(tmp_path / "data") as socket:
+            async with aiohttp.ClientSession(connector=aiohttp.UnixConnector(str(socket))) as local:
+                for route in operator.routes():
+                    spec, path = spec_of(route.handler), re.sub(r"\{\w+\}", "mara", route.pattern)
+                    if route.method == "GET" or spec.upload:
+                        continue
+                    for body, status, field in invalid_bodies(spec):
+                        case = route.method, path, body
+                        response = await local.request(route.method, f"http://hub{path}", json=body)
+                        value = await response.json()
+                        assert response.status == status, (case, value)
+                        assert field is None or field in value["errors"], (case, value)
+                        if route.allow is not LOCAL:
+                            remote = await root.request(
+                                route.method, f"/api/admin{path}", json=body
+                            )
+                            assert (remote.status, remote.value) == (status, value), case
+        assert count_records() == before
