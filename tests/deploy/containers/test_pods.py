@@ -113,7 +113,8 @@ def test_the_same_command_repairs_the_plain_manifests(shell):
     shell.until("kubectl get pods -o yaml | grep anti-affinity")
     replace("statefulset.yaml", "      affinity:.*?(?=      containers:)", "")
     shell("kubectl apply -k k8s/")
-    shell(*section("Correct a failed installation"))
+    for _ in range(2):  # the page repeats it after a change of the anti-affinity
+        shell(*section("Correct a failed installation"))
     connect(shell).assert_hub_is_whole()
 
 
