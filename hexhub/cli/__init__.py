@@ -9,12 +9,12 @@ from typing import Any
 import click
 
 from hexhub import __version__
-from hexhub.cli import node
-from hexhub.cli.commands import EXIT_CODES, SECTIONS, Commands
-from hexhub.cli.follow_ups import with_hub
-from hexhub.cli.global_options import add_global_options
-from hexhub.cli.groups import CommandGroup
-from hexhub.cli.progress import Progress
+from hexhub.cli.common.progress import Progress
+from hexhub.cli.framework import node
+from hexhub.cli.framework.commands import EXIT_CODES, SECTIONS, Commands
+from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.global_options import add_global_options
+from hexhub.cli.framework.groups import CommandGroup
 from hexhub.errors import CannotStart
 
 MEANT = {"start": "serve", "run": "serve", "up": "serve", "status": "health", "init": "config init"}

@@ -10,17 +10,23 @@ from string import Template
 import click
 
 from hexhub import snippets
-from hexhub.cli import checks_cluster, checks_local, checks_network, checks_sso, checks_upgrade
-from hexhub.cli.checks_backups import check_backups
-from hexhub.cli.checks_local import Finding, now
-from hexhub.cli.checks_storage import check_storage
-from hexhub.cli.follow_ups import with_hub
-from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, show
-from hexhub.cli.package import SERVE_AGAIN
-from hexhub.cli.source_requests import check_git
-from hexhub.cli.tables import check_tables
-from hexhub.cli.upstream import check_upstreams
+from hexhub.cli.diagnostics import (
+    checks_cluster,
+    checks_local,
+    checks_network,
+    checks_sso,
+    checks_upgrade,
+)
+from hexhub.cli.diagnostics.checks_backups import check_backups
+from hexhub.cli.diagnostics.checks_local import Finding, now
+from hexhub.cli.diagnostics.checks_storage import check_storage
+from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.maintenance.tables import check_tables
+from hexhub.cli.mirroring.source_requests import check_git
+from hexhub.cli.mirroring.upstream import check_upstreams
+from hexhub.cli.packages.package import SERVE_AGAIN
 from hexhub.schema import PUBLIC
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}

@@ -7,22 +7,14 @@ from typing import Any
 
 import click
 
-from hexhub.cli import (
-    backup,
-    cluster,
-    compact,
-    hub_config,
-    job_polling,
-    publishing,
-    removals,
-    retention,
-    secret,
-    storage,
-    tables,
-    upstream,
-)
-from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.automation import hub_config
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.maintenance import backup, cluster, compact, storage, tables
+from hexhub.cli.mirroring import upstream
+from hexhub.cli.packages import publishing, removals, retention
+from hexhub.cli.remote import job_polling
+from hexhub.cli.server import secret
 from hexhub.formats.control_characters import for_terminal
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from unittest.mock import patch
 
 from cluster import Transaction
-from hexhub.cli import targets
+from hexhub.cli.framework import targets
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.routes import Route
 from hexhub.node import app

@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from hexhub.cli import hexhub, service
-from hexhub.cli.node import Failed
+from hexhub.cli import hexhub
+from hexhub.cli.framework.node import Failed
+from hexhub.cli.server import service
 from hexhub.config import service_paths
 from tests.programs import require
 

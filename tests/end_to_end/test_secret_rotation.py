@@ -14,8 +14,8 @@ from unittest.mock import patch
 
 import pytest
 
-from hexhub.cli import service_rotation
-from hexhub.cli.node import Options
+from hexhub.cli.framework.node import Options
+from hexhub.cli.server import service_rotation
 from hexhub.config import service_paths, systemd
 from hexhub.local import private_files
 from tests.deploy import manual

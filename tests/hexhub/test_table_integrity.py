@@ -9,8 +9,8 @@ import pytest
 
 from cluster import Damaged, files, snapshots
 from hexhub.backup import InvalidBackup, read, restore, write
-from hexhub.cli import transfers
-from hexhub.cli.tables import check_tables
+from hexhub.cli.common import transfers
+from hexhub.cli.maintenance.tables import check_tables
 from hexhub.errors import Unavailable
 from hexhub.local import private_files
 from tests.cluster.damage import PAGE, overwrite, snapshot_file, state_file, zero_pages

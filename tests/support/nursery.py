@@ -220,12 +220,14 @@ def _next_job(way: socket.socket) -> Any:
 def _main() -> None:
     gc.disable()  # imports make no garbage
     from cluster import store
-    from hexhub.cli import commands, main
+    from hexhub.cli import main
+    from hexhub.cli.framework import commands
 
     for name in PRELOADED:
         __import__(name)
-    for path in sorted(Path(commands.__file__).parent.glob("[a-z]*.py")):
-        __import__(f"hexhub.cli.{path.stem}")
+    for modules in commands.COMMAND_MODULES.values():
+        for name in modules:
+            __import__(f"hexhub.cli.{name}")
     gc.freeze()
     gc.enable()
     # The inherited number may be above 1023, which `select` refuses. A duplicate gets the lowest.

@@ -15,7 +15,7 @@ from hexhub.cli.imports.source import (
     SourceUnavailable,
     Unverifiable,
 )
-from hexhub.cli.source_client import SourceClient
+from hexhub.cli.imports.source_client import SourceClient
 from hexhub.errors import Malformed
 
 HIDDEN = (

@@ -6,7 +6,7 @@ from collections import defaultdict
 
 import msgspec
 
-from hexhub.cli.node import Options
+from hexhub.cli.framework.node import Options
 from hexhub.domain.publishing import import_history
 from hexhub.schema import AuditRecord
 

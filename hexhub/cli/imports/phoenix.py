@@ -9,10 +9,10 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
+from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import source
 from hexhub.cli.imports.report import UNVERIFIED, Report
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease, Unverifiable
-from hexhub.cli.node import Failed
 from hexhub.schema import PUBLIC
 
 TABLES = ("users.json", "owners.json", "releases.json")

@@ -11,6 +11,8 @@ from collections.abc import Awaitable
 from dataclasses import replace
 from typing import Any
 
+from hexhub.cli.common.progress import Progress
+from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import comparison
 from hexhub.cli.imports.comparison import Difference, Expected
 from hexhub.cli.imports.dependencies import check_dependencies
@@ -26,8 +28,6 @@ from hexhub.cli.imports.source import (
     Unverifiable,
 )
 from hexhub.cli.imports.target import NOT_FOUND, HubPackage, Target
-from hexhub.cli.node import Failed
-from hexhub.cli.progress import Progress
 from hexhub.domain.publishing.releases import MESSAGE_LENGTH_MAX, MESSAGE_LENGTH_MIN, REASONS
 from hexhub.errors import Malformed
 from hexhub.formats.version import Version

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-from hexhub.cli.follow_ups import with_hub
-from hexhub.cli.node import Failed, show
+from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.node import Failed, show
 
 PARTIAL = 10
 UNVERIFIED = 7

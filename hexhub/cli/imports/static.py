@@ -8,10 +8,10 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
+from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import registry_index, source
 from hexhub.cli.imports.report import UNVERIFIED, Report
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease
-from hexhub.cli.node import Failed
 from hexhub.errors import Malformed
 from hexhub.formats import envelope, registry, signing_key, tarball
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
+from hexhub.cli.framework.node import Failed, Options, quote_segment
 from hexhub.cli.imports.old_hub import OldHubLog
-from hexhub.cli.node import Failed, Options, quote_segment
 from hexhub.schema import PUBLIC, Quota
 
 NOT_FOUND = 3

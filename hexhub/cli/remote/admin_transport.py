@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
-from hexhub.cli.failures import AccessDenied, Failed
+from hexhub.cli.common.failures import AccessDenied, Failed
+from hexhub.cli.common.transport import Request, Response
 from hexhub.cli.remote.hub_client import HubClient
-from hexhub.cli.transport import Request, Response
 
 PREFIX = "/api/admin"
 PAGE_SIZE = 10_000

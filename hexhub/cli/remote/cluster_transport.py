@@ -10,10 +10,10 @@ from dataclasses import replace
 
 import click
 
-from hexhub.cli import job_polling
-from hexhub.cli.failures import ConnectionFailed, Failed, NotConnected
+from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
+from hexhub.cli.common.transport import Request, Response, Transport
+from hexhub.cli.remote import job_polling
 from hexhub.cli.remote.connection import is_json, is_replayable
-from hexhub.cli.transport import Request, Response, Transport
 from hexhub.formats.admin_requests import (
     JOB_HEADER,
     KEY_HEADER,

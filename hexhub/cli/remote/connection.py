@@ -13,8 +13,8 @@ import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ProxyError
 
 from hexhub import __version__
-from hexhub.cli.failures import ConnectionFailed, Failed, NotConnected
-from hexhub.cli.http_client import (
+from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
+from hexhub.cli.common.http_client import (
     RATE_LIMIT_RETRIES,
     RATE_LIMIT_WAIT_MAX_S,
     announce_retry,
@@ -22,9 +22,9 @@ from hexhub.cli.http_client import (
     select_proxy,
     tls_context,
 )
-from hexhub.cli.remote.urls import require_encryption
-from hexhub.cli.transfers import Upload
-from hexhub.cli.transport import CHUNK_SIZE, EXIT_CODES, Request, Response
+from hexhub.cli.common.transfers import Upload
+from hexhub.cli.common.transport import CHUNK_SIZE, EXIT_CODES, Request, Response
+from hexhub.cli.common.urls import require_encryption
 
 CONNECT_TIMEOUT_S = 10.0
 RETRY_DELAYS_S = (0.2, 1.0)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from hexhub.cli.failures import Failed
+from hexhub.cli.common.failures import Failed
 from hexhub.local import private_files
 
 

@@ -12,11 +12,11 @@ from itertools import count
 
 import click
 
-from hexhub.cli.failures import AccessDenied, Failed
+from hexhub.cli.common.failures import AccessDenied, Failed
+from hexhub.cli.common.transport import Request, Response
 from hexhub.cli.remote import oauth
 from hexhub.cli.remote.connection import Connection, is_replayable
 from hexhub.cli.remote.credentials import CredentialFile
-from hexhub.cli.transport import Request, Response
 
 REFRESH_MARGIN_S = 120
 ATTEMPTS_MAX = 3

@@ -10,10 +10,10 @@ from typing import TypeVar
 
 import msgspec
 
-from hexhub.cli.failures import Failed
+from hexhub.cli.common.failures import Failed
+from hexhub.cli.common.transport import Request
 from hexhub.cli.remote.connection import Connection
 from hexhub.cli.remote.credentials import Login
-from hexhub.cli.transport import Request
 
 CLIENT_ID = "b3f1c6d2-7a94-4e08-8c5b-2d6e9f0a41c7"
 """Repeats `scopes.CLI_CLIENT_ID`, because importing the schema would slow every command."""

@@ -16,7 +16,7 @@ from hexhub.backup import InvalidBackup, reencryption
 from hexhub.backup.incremental import manifest, upload
 from hexhub.backup.incremental.bucket import BackupBucket, connect
 from hexhub.backup.ownership import NotOwner
-from hexhub.cli.checks_backups import check_backups
+from hexhub.cli.diagnostics.checks_backups import check_backups
 from hexhub.domain.core import mail_queue
 from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
@@ -90,7 +90,7 @@ async def site(s3_server, tmp_path, monkeypatch):
         }
         async with operated(tmp_path / "old", **settings) as node:
             site = Site(node, bucket, faults, settings, tmp_path)
-            for module in ("backup_locations", "checks_backups"):
+            for module in ("maintenance.backup_locations", "diagnostics.checks_backups"):
                 monkeypatch.setattr(f"hexhub.cli.{module}.now", site.hub.now)
             site.acorn = await publish(node.hub, "acorn")
             yield site

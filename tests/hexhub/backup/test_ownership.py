@@ -15,8 +15,8 @@ import pytest
 from cluster import NoLeader
 from hexhub.backup import Header, read
 from hexhub.backup.folder import BackupFolder
-from hexhub.cli.checks_backups import check_backups
-from hexhub.cli.checks_storage import check_storage
+from hexhub.cli.diagnostics.checks_backups import check_backups
+from hexhub.cli.diagnostics.checks_storage import check_storage
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.storage import ledger

@@ -17,8 +17,8 @@ from unittest.mock import patch
 from aiohttp.web import ServerRunner, UnixSite
 
 from hexhub import cli
-from hexhub.cli import targets
-from hexhub.cli.commands import COMMAND_MODULES
+from hexhub.cli.framework import targets
+from hexhub.cli.framework.commands import COMMAND_MODULES
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.server import HttpServer
 from hexhub.local import control_socket

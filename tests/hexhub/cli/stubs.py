@@ -3,7 +3,7 @@
 import json
 from contextlib import nullcontext
 
-from hexhub.cli.transport import Response
+from hexhub.cli.common.transport import Response
 
 
 class StubTransport:

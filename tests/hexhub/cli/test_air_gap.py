@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hexhub.cli import bundle
+from hexhub.cli.mirroring import bundle
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import Unavailable

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hexhub.cli.cluster import show_removal
+from hexhub.cli.maintenance.cluster import show_removal
 
 
 @pytest.mark.parametrize(("extra", "warns"), [({}, True), ({"lost": []}, False)])

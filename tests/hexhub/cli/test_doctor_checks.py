@@ -14,10 +14,11 @@ from typing import Any
 
 import pytest
 
-from hexhub.cli import checks_local, checks_network, doctor
-from hexhub.cli.checks_local import Finding
-from hexhub.cli.failures import ConnectionFailed
-from hexhub.cli.node import Options
+from hexhub.cli import doctor
+from hexhub.cli.common.failures import ConnectionFailed
+from hexhub.cli.diagnostics import checks_local, checks_network
+from hexhub.cli.diagnostics.checks_local import Finding
+from hexhub.cli.framework.node import Options
 from hexhub.config import Config, load
 from hexhub.formats import signing_key
 from hexhub.storage import s3_client

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hexhub.cli import checks_network
-from hexhub.cli.node import Options
+from hexhub.cli.diagnostics import checks_network
+from hexhub.cli.framework.node import Options
 from tests.hexhub.cli.stubs import StubTransport
 
 WHY = "the other end holds another secret"

@@ -7,9 +7,10 @@ import pytest
 
 from cluster import Member
 from hexhub import __version__
-from hexhub.cli import checks_cluster, checks_sso, checks_upgrade, doctor
-from hexhub.cli.failures import ConnectionFailed
-from hexhub.cli.node import Failed, Options
+from hexhub.cli import doctor
+from hexhub.cli.common.failures import ConnectionFailed
+from hexhub.cli.diagnostics import checks_cluster, checks_sso, checks_upgrade
+from hexhub.cli.framework.node import Failed, Options
 from hexhub.domain.core import cluster_version, settings
 from hexhub.schema import FormerName, Setting, schema
 from tests.hexhub.cli.commands import operated, run

@@ -13,7 +13,7 @@ import pytest_asyncio
 from click.shell_completion import ShellComplete, get_completion_class
 
 from hexhub.cli import hexhub
-from hexhub.cli.manual import render_man_page
+from hexhub.cli.documentation.manual import render_man_page
 from tests.hexhub.cli.commands import Node, operated, run
 
 OTHER_FORMATS = {

@@ -32,7 +32,7 @@ async def node(tmp_path_factory: pytest.TempPathFactory, transport: str) -> Asyn
 
 
 async def at_terminal(node: Node, typed: str, *arguments: str) -> Output:
-    with patch("hexhub.cli.deleting.at_terminal", return_value=True):
+    with patch("hexhub.cli.framework.deleting.at_terminal", return_value=True):
         return await node(*arguments, stdin=typed)
 
 

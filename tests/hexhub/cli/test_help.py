@@ -9,9 +9,9 @@ import click
 import pytest
 
 from hexhub.cli import hexhub
-from hexhub.cli.commands import EXIT_CODES, SECTIONS
-from hexhub.cli.examples import EXAMPLE_ARGUMENTS, examples_for
-from hexhub.cli.groups import ALIASES, CommandGroup, help_paragraphs
+from hexhub.cli.framework.commands import EXIT_CODES, SECTIONS
+from hexhub.cli.framework.examples import EXAMPLE_ARGUMENTS, examples_for
+from hexhub.cli.framework.groups import ALIASES, CommandGroup, help_paragraphs
 from tests.hexhub.cli.commands import operated, run
 
 REFERENCE = Path(__file__).resolve().parents[3] / "docs/cli.md"

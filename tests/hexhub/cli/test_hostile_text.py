@@ -10,7 +10,7 @@ import msgspec
 import pytest_asyncio
 
 from cluster import Transaction
-from hexhub.cli import node as printing
+from hexhub.cli.framework import node as printing
 from hexhub.schema import Key
 from tests.hexhub.cli.commands import Node, operated
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from hexhub.cli import source_client
+from hexhub.cli.imports import source_client
 from hexhub.schema import Owner, Package, Release
 from hexhub.storage import backends
 from tests.end_to_end.test_import import phoenix_backup

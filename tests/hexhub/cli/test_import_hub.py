@@ -15,7 +15,7 @@ import pytest
 import pytest_asyncio
 
 from cluster import Transaction
-from hexhub.cli import source_client
+from hexhub.cli.imports import source_client
 from hexhub.formats import signing_key
 from hexhub.mirror import verification
 from hexhub.schema import Mail, Owner, Release

@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.cli import health, serve
-from hexhub.cli.node import Options
+from hexhub.cli.diagnostics import health
+from hexhub.cli.framework.node import Options
+from hexhub.cli.server import serve
 from hexhub.config import data_directories, load, service_paths
 from hexhub.errors import CannotStart
 from hexhub.local import nodes

@@ -9,7 +9,7 @@ import click
 import pytest
 
 from hexhub.cli import hexhub
-from hexhub.cli.manual import render_man_page
+from hexhub.cli.documentation.manual import render_man_page
 from tests.programs import require
 
 

@@ -6,8 +6,8 @@ import io
 
 import pytest
 
-from hexhub.cli import progress
-from hexhub.cli.progress import LINE_EVERY_S, Progress
+from hexhub.cli.common import progress
+from hexhub.cli.common.progress import LINE_EVERY_S, Progress
 from tests.hexhub.cli.commands import run
 
 

@@ -16,10 +16,10 @@ from structlog.testing import capture_logs
 
 from hexhub.backup import read, write
 from hexhub.backup.incremental.bucket import BucketUnavailable
-from hexhub.cli import job_polling, jobs as job_commands
-from hexhub.cli.failures import ConnectionFailed
-from hexhub.cli.remote import cluster_transport
-from hexhub.cli.transport import SocketTransport
+from hexhub.cli import jobs as job_commands
+from hexhub.cli.common.failures import ConnectionFailed
+from hexhub.cli.common.transport import SocketTransport
+from hexhub.cli.remote import cluster_transport, job_polling
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, Unavailable

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from hexhub.cli.transport import error_message
+from hexhub.cli.common.transport import error_message
 from hexhub.sites.operator import response_schemas, standard_names
 from tests.hexhub.cli.commands import operated
 

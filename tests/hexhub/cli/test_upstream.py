@@ -6,8 +6,8 @@ import tarfile
 
 import pytest
 
-from hexhub.cli.node import Options
-from hexhub.cli.upstream import check_upstreams
+from hexhub.cli.framework.node import Options
+from hexhub.cli.mirroring.upstream import check_upstreams
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest_asyncio
 
-from hexhub.cli import checks_network
+from hexhub.cli.diagnostics import checks_network
 from hexhub.config import load
 from tests.hexhub import faults, hubs
 from tests.hexhub.browser import Browser

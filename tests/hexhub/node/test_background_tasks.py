@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from hexhub import config
-from hexhub.cli import checks_cluster
+from hexhub.cli.diagnostics import checks_cluster
 from hexhub.local import control_socket
 from hexhub.node import background_tasks
 from tests.hexhub.browser import Browser

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from hexhub import config
-from hexhub.cli.checks_storage import check_storage
+from hexhub.cli.diagnostics.checks_storage import check_storage
 from hexhub.node import background_tasks
 from tests.hexhub.packages import package
 

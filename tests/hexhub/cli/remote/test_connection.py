@@ -8,10 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from hexhub.cli import http_client
-from hexhub.cli.failures import Failed
-from hexhub.cli.remote import connection, hub_client, urls
-from hexhub.cli.transport import Request
+from hexhub.cli.common import http_client, urls
+from hexhub.cli.common.failures import Failed
+from hexhub.cli.common.transport import Request
+from hexhub.cli.remote import connection, hub_client
 from tests.hexhub.http import certificates
 
 READ = ("network", "list", "--json")

@@ -10,10 +10,10 @@ from datetime import timedelta
 import msgspec
 import pytest
 
+from hexhub.cli.common.transport import Request
 from hexhub.cli.remote import admin_transport, credentials, oauth
 from hexhub.cli.remote.credentials import CredentialFile, Login
 from hexhub.cli.remote.hub_client import HubClient
-from hexhub.cli.transport import Request
 from hexhub.domain.accounts import scopes, sessions
 from hexhub.domain.auth import device_codes
 from hexhub.domain.core.audit import OPERATOR

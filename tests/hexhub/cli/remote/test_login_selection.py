@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from hexhub.cli import local_node
+from hexhub.cli.common import local_node
 from hexhub.cli.remote.credentials import CredentialFile, Login
 from hexhub.config import data_directories, service_paths
 from tests.hexhub.cli.commands import run
@@ -97,7 +97,7 @@ def test_commands_for_this_machine_ignore_the_login(laptop, mock, monkeypatch):
         return lambda options, *_: remote.append(options.is_remote) or result
 
     monkeypatch.setattr("hexhub.cli.doctor.run_checks", record([]))
-    monkeypatch.setattr("hexhub.cli.health.request_health", record((200, b"{}")))
+    monkeypatch.setattr("hexhub.cli.diagnostics.health.request_health", record((200, b"{}")))
     for command in ("doctor", "health", "config show"):
         assert laptop(*command.split()).code == 0, command
     assert (remote, mock.requests) == ([False, False], [])

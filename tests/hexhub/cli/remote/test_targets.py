@@ -10,9 +10,11 @@ import click
 import pytest
 
 from hexhub import cli
-from hexhub.cli import bundle, local_node, node, targets
-from hexhub.cli.examples import EXAMPLE_ARGUMENTS
-from hexhub.cli.follow_ups import with_hub
+from hexhub.cli.common import local_node
+from hexhub.cli.framework import node, targets
+from hexhub.cli.framework.examples import EXAMPLE_ARGUMENTS
+from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.mirroring import bundle
 from tests.hexhub.cli.test_every_command import ALL
 
 PAGE = Path(__file__).resolve().parents[4] / "docs/operations/remote-administration.md"
@@ -104,7 +106,9 @@ def isolated(mock, tmp_path, monkeypatch):
 @pytest.mark.parametrize("path", REMOTE)
 def test_remote_command_uses_the_hub_and_reports_its_refusal(isolated, path):
     output = isolated.run(*path.split(), *arguments_for(path, isolated.url))
-    assert isolated.requests, f"list the command in cli/targets.py or in ARGUMENTS: {output}"
+    assert isolated.requests, (
+        f"list the command in cli/framework/targets.py or in ARGUMENTS: {output}"
+    )
     assert output.code == (6 if path == "health" else 4), output
 
 

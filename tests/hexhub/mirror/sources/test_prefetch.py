@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from hexhub.cli import bundle
+from hexhub.cli.mirroring import bundle
 from hexhub.formats import build_downloads
 from hexhub.storage.spool import one_chunk
 from tests.end_to_end import hex_clients

@@ -1,0 +1,1 @@
+"""Commands for users, organizations and credentials."""

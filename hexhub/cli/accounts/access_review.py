@@ -1,0 +1,41 @@
+"""Formats access reviews for the terminal."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.node import format_table
+
+SECTIONS = {
+    "organizations": ("Organizations", ("name", "role", "groups")),
+    "packages": ("Owned packages", ("name", "level", "through", "command")),
+    "keys": ("Personal API keys", ("name", "permissions", "last_used_at", "expires_at")),
+    "sessions": ("Sessions", ("kind", "name", "expires_at")),
+    "approvals": ("Approvals of staged releases", ("package", "version")),
+    "grants": ("Grants created", ("kind", "organization", "name", "command")),
+}
+HEADINGS = {
+    "through": "VIA ORGANIZATION",
+    "command": "REMOVE WITH",
+    "last_used_at": "LAST USED",
+    "expires_at": "EXPIRES",
+}
+
+
+def format_report(report: dict[str, Any]) -> str:
+    """The output of `hexhub user access`."""
+    role = ", hub administrator" if report["admin"] else ""
+    parts = [f"{report['username']}: {report['state']}{role}"]
+    if report["state"] != "active":
+        parts.append("Roles and personal keys give no access. The grants below still work.")
+    for section, (title, fields) in SECTIONS.items():
+        rows = [tuple(_cell(field, row.get(field)) for field in fields) for row in report[section]]
+        headings = tuple(HEADINGS.get(field, field.upper()) for field in fields)
+        parts.append(f"{title}\n{format_table(rows, headings)}" if rows else f"{title}: none")
+    return "\n\n".join(parts)
+
+
+def _cell(field: str, value: str | list[str] | None) -> str:
+    text = (", ".join(value) if isinstance(value, list) else value) or "-"
+    return with_hub(text) if field == "command" else text

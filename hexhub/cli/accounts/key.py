@@ -1,0 +1,190 @@
+"""Commands for API keys."""
+
+from __future__ import annotations
+
+import re
+
+import click
+
+from hexhub.cli.framework.deleting import Consent, confirmation_options
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.formats import key_presets
+from hexhub.formats.key_presets import parse_permission
+
+UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
+
+
+@click.group("key", cls=CommandGroup)
+def key() -> None:
+    """Manage API keys."""
+
+
+owner_options = (
+    click.option("--user", "user_name", help="The user who owns the key."),
+    click.option("--org", help="The organization that owns the key."),
+)
+
+
+def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
+    if (user_name is None) == (org is None):
+        raise click.UsageError("specify the key's owner: --user NAME or --org NAME")
+    return {"user": user_name} if user_name else {"org": str(org)}
+
+
+@key.command("create")
+@click.argument("name")
+@owner_options[0]
+@owner_options[1]
+@click.option(
+    "--preset",
+    type=click.Choice(list(key_presets.LABELS)),
+    help="A set of permissions. "
+    + " ".join(f"{name}: {label}." for name, label in key_presets.LABELS.items())
+    + " --permission adds to it.",
+)
+@click.option("--project", metavar="[ORG/]NAME", help="The project of --preset project.")
+@click.option(
+    "--package",
+    "packages",
+    multiple=True,
+    metavar="[ORG/]NAME",
+    help="Limit --preset publish to this existing package. Repeatable.",
+)
+@click.option(
+    "--permission",
+    "permissions",
+    multiple=True,
+    metavar="DOMAIN[:RESOURCE]",
+    help="api, api:read, api:write, package:NAME, repositories, repository:ORG, docs:ORG, "
+    "project:ORG/NAME (upload a lock file), mcp (coding assistants), hub (hub configuration), "
+    "admin and admin:read (remote administration), or "
+    "organization (administer the organization that owns the key). Repeatable. "
+    "[default: api, which cannot fetch private packages]",
+)
+@click.option("--expires", metavar="DURATION", help="Lifetime, such as 90d. Units: s, m, h, d, w.")
+@as_json
+@click.pass_obj
+def key_create(
+    options: Options,
+    name: str,
+    user_name: str | None,
+    org: str | None,
+    preset: str | None,
+    project: str | None,
+    packages: tuple[str, ...],
+    permissions: tuple[str, ...],
+    expires: str | None,
+    as_json: bool,
+) -> None:
+    """Create an API key and print its secret."""
+    owner = _owner(user_name, org)
+    of_preset = _expand_preset(preset, org, project or "", packages)
+    wanted = [*of_preset, *(text for text in permissions if text not in of_preset)]
+    body: dict[str, object] = {
+        "name": name,
+        "permissions": [parse_permission(text) for text in wanted],
+        "expires_s": _seconds(expires) if expires else None,
+    }
+    value = options.request("POST", "/keys", body=body | owner)
+    show(value, as_json, value["secret"])
+
+
+def _expand_preset(
+    preset: str | None, org: str | None, project: str, packages: tuple[str, ...]
+) -> list[str]:
+    """Return the preset's permissions. Expanding it here also works with hubs of older releases."""
+    if (preset == key_presets.PROJECT) != bool(project):
+        raise click.UsageError("--preset project and --project NAME must be used together")
+    if packages and preset != key_presets.PUBLISH:
+        raise click.UsageError("--package requires --preset publish")
+    if preset is None:
+        return []
+    if org is None and preset not in key_presets.PERSONAL:
+        raise click.UsageError(
+            f"--preset {preset} requires --org; for a user, use --preset publish"
+        )
+    return key_presets.expand(preset, org and org.lower(), project=project, packages=packages)
+
+
+def _seconds(text: str) -> int:
+    match = re.fullmatch(r"(\d{1,6})([smhdw])", text)
+    if match is None:
+        raise click.BadParameter(f"{text!r} is not a duration such as 90d", param_hint="--expires")
+    return int(match[1]) * UNITS_S[match[2]]
+
+
+@key.command("list")
+@owner_options[0]
+@owner_options[1]
+@as_json
+@click.pass_obj
+def key_list(options: Options, user_name: str | None, org: str | None, as_json: bool) -> None:
+    """List the active API keys of a user or organization."""
+    value = options.request("GET", "/keys", query=_owner(user_name, org))
+    rows = [
+        (
+            row["name"],
+            " ".join(row["permissions"]),
+            row["revoke_at"] or "never",
+            row["used_at"] or "never",
+        )
+        for row in value
+    ]
+    show(value, as_json, format_table(rows, ("NAME", "PERMISSIONS", "EXPIRES", "LAST USED")))
+
+
+@key.command("grant")
+@click.argument("name")
+@click.argument("permission", metavar="DOMAIN[:RESOURCE]")
+@owner_options[0]
+@owner_options[1]
+@click.option("--remove", is_flag=True, help="Remove the permission.")
+@as_json
+@click.pass_obj
+def key_grant(
+    options: Options,
+    name: str,
+    permission: str,
+    user_name: str | None,
+    org: str | None,
+    remove: bool,
+    as_json: bool,
+) -> None:
+    """Add or remove a key permission.
+
+    Permissions are the same as for `key create`. The `organization` permission lets an
+    organization key manage members, settings, policies, owners and other keys.
+    """
+    body: dict[str, object] = {"permission": parse_permission(permission), "remove": remove}
+    path = f"/keys/{quote_segment(name)}/permissions"
+    value = options.request("POST", path, body=body | _owner(user_name, org))
+    show(value, as_json, f"Permissions of {name}: {' '.join(value['key']['permissions'])}")
+
+
+@key.command("revoke")
+@click.argument("name")
+@owner_options[0]
+@owner_options[1]
+@as_json
+@click.pass_obj
+@confirmation_options
+def key_revoke(
+    options: Options,
+    name: str,
+    user_name: str | None,
+    org: str | None,
+    as_json: bool,
+    consent: Consent,
+) -> None:
+    """Revoke a key."""
+    owner = _owner(user_name, org)
+    if not any(row["name"] == name for row in options.request("GET", "/keys", query=owner)):
+        raise Failed(f"{user_name or org} has no key {name}", 3)
+    if not consent.confirm(f"the key {name} of {user_name or org}", as_json):
+        return
+    value = options.request("DELETE", f"/keys/{quote_segment(name)}", query=owner)
+    show(value, as_json, f"Revoked key {name}")
+
+
+COMMANDS = (key,)

@@ -1,0 +1,107 @@
+"""Commands for organization members."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+import click
+
+from hexhub.cli.accounts.org import org
+from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.formats import group_advice
+from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.shell import quote_argument
+
+role_option = click.option(
+    "--role",
+    type=click.Choice(["read", "write", "admin"]),
+    default="read",
+    show_default=True,
+    help="The role in the organization.",
+)
+
+
+@org.group("member")
+def member() -> None:
+    """Manage members and their roles."""
+
+
+@member.command("add")
+@click.argument("organization")
+@click.argument("username")
+@role_option
+@as_json
+@click.pass_obj
+def add(options: Options, organization: str, username: str, role: str, as_json: bool) -> None:
+    """Add a member."""
+    body = {"name": username, "role": role}
+    value = options.request("POST", f"/orgs/{quote_segment(organization)}/members", body=body)
+    show(value, as_json, f"{value['username']} has the {value['role']} role in {organization}")
+
+
+@member.command("role")
+@click.argument("organization")
+@click.argument("username")
+@click.argument("role", type=click.Choice(["read", "write", "admin"]))
+@as_json
+@click.pass_obj
+def set_role(options: Options, organization: str, username: str, role: str, as_json: bool) -> None:
+    """Change the role of a member."""
+    path = f"/orgs/{quote_segment(organization)}/members/{quote_segment(username)}"
+    value = options.request("POST", path, body={"role": role})
+    text = f"{value['username']} has the {value['role']} role in {organization}"
+    if value["role"] != role:
+        text = group_advice.still_has_role(value["username"], value["role"])
+    show(value, as_json, text)
+
+
+@member.command("remove")
+@click.argument("organization")
+@click.argument("username")
+@as_json
+@click.pass_obj
+def remove(options: Options, organization: str, username: str, as_json: bool) -> None:
+    """Remove a member.
+
+    Cancels their invitations and approvals, and lists their remaining grants and the
+    organization's public packages that they still own.
+    """
+    path = f"/orgs/{quote_segment(organization)}/members/{quote_segment(username)}"
+    value = options.request("DELETE", path)
+    text = for_terminal(value.get("not_removed") or f"Removed {username} from {organization}")
+    commands = [grant["command"] for grant in value.get("remaining_grants", ())] or [
+        f"hexhub key revoke {quote_argument(name)} --org {organization}"
+        for name in value.get("keys_left", ())  # all that a node of an earlier release reports
+    ]
+    if commands:
+        text += f"; grants that {username} created still work. To remove them:"
+        text += "".join(f"\n  {for_terminal(with_hub(command))}" for command in commands)
+    if owned := value.get("remaining_ownerships"):
+        text += f"\n{username} can still publish public packages of {organization} as a direct owner. To remove the owner:"
+        text += "".join(f"\n  {for_terminal(with_hub(each['command']))}" for each in owned)
+    for kind in ("invitations", "approvals"):
+        if canceled := value.get(f"canceled_{kind}"):
+            text += f"\nCanceled {kind}: {for_terminal(', '.join(canceled))}"
+    show(value, as_json, text)
+
+
+@member.command("list")
+@click.argument("organization")
+@as_json
+@click.pass_obj
+def list_members(options: Options, organization: str, as_json: bool) -> None:
+    """List the members with their roles."""
+    value = options.request("GET", f"/orgs/{quote_segment(organization)}/members")
+    rows = [(row["username"], row["role"], ", ".join(row["groups"])) for row in value]
+    text = format_table(rows, ("NAME", "ROLE", "SSO GROUPS"))
+    expected = ()
+    with suppress(Failed):  # older nodes have no pending members
+        expected = options.request("GET", f"/orgs/{quote_segment(organization)}/expected")
+    if expected:
+        rows = [(row["name"], row["role"]) for row in expected]
+        text += "\n\n" + format_table(rows, ("PENDING", "ROLE"))
+    show(value, as_json, text)
+
+
+COMMANDS: tuple[click.Command, ...] = ()

@@ -1,0 +1,62 @@
+"""Commands for IP blocking and rate limit exemptions."""
+
+from __future__ import annotations
+
+import click
+
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Options, as_json, format_table, show
+
+
+@click.group("network", cls=CommandGroup)
+def network() -> None:
+    """Block IP addresses or exempt them from rate limits."""
+
+
+def _put(options: Options, address: str, rule: str, reason: str, as_json: bool) -> None:
+    body = {"network": address, "rule": rule, "reason": reason}
+    value = options.request("POST", "/networks", body=body)
+    show(value, as_json, f"{value['network']} is {rule}")
+
+
+@network.command("block")
+@click.argument("address")
+@click.option("--reason", default="", help="The reason, shown in the list.")
+@as_json
+@click.pass_obj
+def block(options: Options, address: str, reason: str, as_json: bool) -> None:
+    """Block an IP address or CIDR range with HTTP 403."""
+    _put(options, address, "blocked", reason, as_json)
+
+
+@network.command("unlimit")
+@click.argument("address")
+@click.option("--reason", default="", help="The reason, shown in the list.")
+@as_json
+@click.pass_obj
+def unlimit(options: Options, address: str, reason: str, as_json: bool) -> None:
+    """Exempt an IP address or CIDR range from rate limits."""
+    _put(options, address, "unlimited", reason, as_json)
+
+
+@network.command("forget")
+@click.argument("address")
+@as_json
+@click.pass_obj
+def forget(options: Options, address: str, as_json: bool) -> None:
+    """Remove the rule for an IP address or CIDR range."""
+    value = options.request("POST", "/networks/forget", body={"network": address})
+    show(value, as_json, f"Removed the rule for {address}")
+
+
+@network.command("list")
+@as_json
+@click.pass_obj
+def list_networks(options: Options, as_json: bool) -> None:
+    """List network rules."""
+    value = options.request("GET", "/networks")
+    rows = [(row["network"], row["rule"], row["reason"]) for row in value]
+    show(value, as_json, format_table(rows, ("NETWORK", "RULE", "REASON")))
+
+
+COMMANDS = (network,)

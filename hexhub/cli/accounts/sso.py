@@ -1,0 +1,115 @@
+"""Commands for single sign-on (SSO)."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from hexhub.cli.diagnostics.checks_sso import GAPS
+from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Options, as_json, format_table, show
+from hexhub.formats.control_characters import for_terminal
+
+
+@click.group("sso", cls=CommandGroup)
+def sso() -> None:
+    """Manage single sign-on (SSO) and SCIM."""
+
+
+admin_option = click.option("--admin", is_flag=True, help="The hub administrator role.")
+
+
+def _right(right: str | None, admin: bool) -> str | None:
+    if admin and right is not None:
+        raise click.UsageError("specify either --admin or ORGANIZATION:ROLE")
+    return "admin" if admin else right
+
+
+@sso.command("map")
+@click.argument("group")
+@click.argument("right", required=False, metavar="[ORGANIZATION:ROLE]")
+@admin_option
+@as_json
+@click.pass_obj
+def map_group(options: Options, group: str, right: str | None, admin: bool, as_json: bool) -> None:
+    """Map an identity provider group to a role.
+
+    GROUP must match the name that the provider sends. A test sign-in at /admin/identity shows it.
+    """
+    wanted = _right(right, admin)
+    if wanted is None:
+        raise click.UsageError("specify a role such as acme:write, or --admin")
+    value = options.request("POST", "/sso/groups", body={"group": group, "right": wanted})
+    show(value, as_json, f"{for_terminal(group)} grants {value['right']}{_people(value)}")
+
+
+def _people(value: Any) -> str:
+    count = value["people"]
+    return f"; permissions changed for {count} {'user' if count == 1 else 'users'}"
+
+
+@sso.command("list")
+@as_json
+@click.pass_obj
+def list_groups(options: Options, as_json: bool) -> None:
+    """List group mappings."""
+    value = options.request("GET", "/sso/groups")
+    rows = [(row["group"], row["right"]) for row in value]
+    show(value, as_json, format_table(rows, ("GROUP", "ROLE")))
+
+
+@sso.command("remove")
+@click.argument("group")
+@click.argument("right", required=False, metavar="[ORGANIZATION:ROLE]")
+@admin_option
+@as_json
+@click.pass_obj
+def remove_group(
+    options: Options, group: str, right: str | None, admin: bool, as_json: bool
+) -> None:
+    """Remove one or all role mappings of a group."""
+    body = {"group": group, "right": _right(right, admin)}
+    value = options.request("POST", "/sso/groups/remove", body=body)
+    rights = ", ".join(row["right"] for row in value["removed"])
+    show(value, as_json, f"{for_terminal(group)} no longer grants {rights}{_people(value)}")
+
+
+@sso.command("move")
+@click.option("--from", "earlier", metavar="URL", help="The earlier issuer, if there are several.")
+@click.option("--new-provider", is_flag=True, help="The issuer is a different provider.")
+@as_json
+@click.pass_obj
+def move(options: Options, earlier: str | None, new_provider: bool, as_json: bool) -> None:
+    """Confirm a change of HEXHUB_OIDC_ISSUER.
+
+    Users retain their accounts, so their subjects must be unchanged. With --new-provider, they link
+    their accounts again.
+    """
+    body = {"from": earlier, "new_provider": new_provider}
+    value = options.request("POST", "/sso/move", body=body)
+    text = "No earlier issuer needs confirmation."
+    if urls := for_terminal(", ".join(value["from"])):
+        result = "must link their accounts to" if new_provider else "now sign in at"
+        text = f"The users of {urls} {result} {for_terminal(value['issuer'])}"
+    show(value, as_json, text)
+
+
+@sso.command("status")
+@as_json
+@click.pass_obj
+def status(options: Options, as_json: bool) -> None:
+    """List users whom re-checks or SCIM cannot deprovision."""
+    value = options.request("GET", "/sso/status")
+    sections = [
+        f"{title}:\n"
+        + format_table([(row["name"], row["reason"]) for row in value[key]], ("USER", "REASON"))
+        + f"\nNext step: {with_hub(advice)}."
+        for key, (title, advice) in GAPS.items()
+        if value.get(key)
+    ]
+    show(value, as_json, "\n\n".join(sections) or "No users need attention.")
+
+
+COMMANDS: tuple[click.Command, ...] = (sso,)

@@ -1,0 +1,1 @@
+"""Commands for configuration as code, webhooks and MCP."""

@@ -1,0 +1,126 @@
+"""Commands for configuration as code."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import click
+import msgspec
+
+from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.packages.package import withheld_warning
+from hexhub.config import hub_config_files
+from hexhub.errors import Malformed
+from hexhub.formats import hub_config_file, rule_names
+
+APPLY_TIMEOUT_S = 600.0
+
+
+@click.command("export")
+@as_json
+@click.pass_obj
+def export(options: Options, as_json: bool) -> None:
+    """Print the hub's configuration as YAML for `apply`.
+
+    Includes organizations, members, rules, policies, trusted publishers and webhooks. Excludes
+    accounts, passwords, keys and secrets.
+    """
+    value = options.request("GET", "/setup")
+    show(
+        value,
+        as_json,
+        hub_config_file.to_yaml(msgspec.convert(value, hub_config_file.HubFile)).rstrip(),
+    )
+
+
+@click.command("apply")
+@click.option(
+    "--file",
+    "-f",
+    "files",
+    required=True,
+    multiple=True,
+    type=click.Path(exists=True, path_type=Path),
+    help="A YAML or JSON file, or a directory of them. Repeatable.",
+)
+@click.option("--plan", "--dry-run", "plan", is_flag=True, help="Only show what would change.")
+@click.option("--prune", is_flag=True, help="Delete managed items that the files no longer name.")
+@click.option("--exit-code", is_flag=True, help="With --plan, exit with 11 when there are changes.")
+@as_json
+@click.pass_obj
+def apply(
+    options: Options,
+    files: tuple[Path, ...],
+    plan: bool,
+    prune: bool,
+    exit_code: bool,
+    as_json: bool,
+) -> None:
+    """Apply configuration files (configuration as code).
+
+    If any item is invalid, nothing changes. Every item in a file becomes managed, and a later
+    --prune can delete it.
+    """
+    try:
+        read = [file for each in files for file in hub_config_files.read(each)]
+    except Malformed as error:
+        raise Failed(
+            str(error), 5 if isinstance(error, hub_config_file.InvalidRule) else 2
+        ) from None
+    body = {"files": msgspec.to_builtins(read), "plan": plan, "prune": prune}
+    changes = options.request("PUT", "/setup", body=body, timeout_s=APPLY_TIMEOUT_S)
+    show_changes(changes, as_json)
+    if plan and exit_code and changes:
+        raise SystemExit(11)
+
+
+def show_changes(changes: list[dict[str, Any]], as_json: bool) -> None:
+    """Print the result of `apply`."""
+    lines = [_line(each) for each in changes] or ["nothing to change"]
+    withheld = sorted({name for each in changes for name in each.get("withholds", ())})
+    show(changes, as_json, "\n".join(lines) + withheld_warning({"withholds": withheld}))
+
+
+def _line(change: dict[str, Any]) -> str:
+    if change["part"].startswith("rule "):
+        change = _with_rule_names(change)
+    said = f"{change['sign']} {change['part']}"
+    if change["sign"] == "~":
+        before, after = change["before"], change["after"]
+        # Only its unchanged claims identify a publisher among those of its package.
+        if isinstance(after, dict) and before and not change["part"].startswith("publisher "):
+            return f"{said}: {', '.join(_changed_fields(before, after))}"
+        return f"{said}: {_value(before)} -> {_value(after)}"
+    value = change["after"]
+    if change["sign"] == "-" and change["part"].startswith("publisher "):
+        value = change["before"]  # A package can have several publishers.
+    return said if value is None else f"{said}: {_value(value)}"
+
+
+def _changed_fields(before: dict[str, Any], after: dict[str, Any]) -> Iterator[str]:
+    for field in before | after:
+        if field not in after:
+            yield f"{field} removed"
+        elif before.get(field) != after[field]:
+            old, new = _value(before.get(field, "(not set)")), _value(after[field])
+            # A PEM key is too long to compare by eye.
+            yield f"{field} changed" if "\n" in new else f"{field} {old} -> {new}"
+
+
+def _with_rule_names(change: dict[str, Any]) -> dict[str, Any]:
+    """Spell a rule as users type it. JSON output has the stored ID."""
+    kind, repository, id = change["part"].split(" ", 2)
+    lines = {
+        key: rule_names.display_name(change[key]) for key in ("before", "after") if change[key]
+    }
+    return change | lines | {"part": f"{kind} {repository} {rule_names.display_name(id)}"}
+
+
+def _value(value: object) -> str:
+    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+
+
+COMMANDS = (export, apply)

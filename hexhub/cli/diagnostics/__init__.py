@@ -1,0 +1,1 @@
+"""The checks of `hexhub doctor` and `hexhub health`, which other commands reuse."""

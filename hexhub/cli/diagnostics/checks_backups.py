@@ -1,0 +1,45 @@
+"""The check of `hexhub doctor` for scheduled backups."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+
+from hexhub.cli.diagnostics.checks_local import Finding, now
+from hexhub.cli.framework.node import Options
+
+ABOUT = "latest backup"
+RUN = "fix the cause, then run `hexhub backup run`"
+
+
+def check_backups(options: Options) -> Iterator[Finding]:
+    """Report an unreachable or foreign destination, and failed or overdue backups."""
+    with options.open("GET", "/backups", check=False) as response:
+        if response.status == 404:
+            if options.is_remote:  # locally, the settings check reports this
+                fix = "set HEXHUB_BACKUP_DIR on every member (docs/operations/backup.md)"
+                yield Finding("backups", "note", "not scheduled on this node", fix)
+            return
+        if response.status != 200:
+            yield Finding(ABOUT, "bad", str(response.failure()), RUN)
+            return
+        status = response.json()
+    latest = status["latest_result"] or {}
+    if problem := status["problem"] or latest.get("error"):
+        yield Finding(ABOUT, "bad", problem, RUN)
+        return
+    if warning := latest.get("warning"):
+        yield Finding("backup retention", "bad", warning, "see docs/operations/s3-backups.md")
+    times = [each["created_at"] for each in status["backups"] if each["complete"]]
+    if latest and not status["location"].startswith("s3://"):
+        times.append(latest["at"])  # the file may be in another member's directory
+    limit = timedelta(seconds=2 * status["interval_seconds"])
+    # A backup that a wrong clock dated in the future must not hide overdue ones.
+    plausible = (at for at in map(datetime.fromisoformat, times) if at - now() < limit)
+    newest = max(plausible, default=None)
+    if newest is None:
+        yield Finding(ABOUT, "note", f"none yet in {status['location']}", "hexhub backup run")
+    elif now() - newest > limit:
+        yield Finding(ABOUT, "bad", f"overdue: created {newest:%Y-%m-%d %H:%M} UTC", RUN)
+    else:
+        yield Finding(ABOUT, "ok", f"created {newest:%Y-%m-%d %H:%M} UTC in {status['location']}")

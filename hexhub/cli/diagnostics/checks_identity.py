@@ -1,0 +1,34 @@
+"""Findings about copied members and diverged histories, for `doctor` and `cluster status`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from hexhub.cli.diagnostics.checks_local import Finding
+
+MANUAL = "see docs/operations/copies-and-rollbacks.md"
+
+
+def identity_findings(state: dict[str, Any]) -> Iterator[Finding]:
+    """Yield the findings in a node's cluster state. Older releases omit these keys."""
+    if reason := state.get("suspended"):
+        yield Finding("identity", "bad", f"this node does not serve clients: {reason}", MANUAL)
+    for address, name in state.get("duplicates", {}).items():
+        problem = f"the node at {address} runs on a copy of the data of {name}, and is rejected"
+        yield Finding("identity", "bad", problem, "stop the copy")
+    for name in state.get("conflicts", ()):
+        yield Finding("history", "bad", f"{name} and this node have conflicting histories", MANUAL)
+    if reason := state.get("rejoin_refusal"):
+        fix = "stop the node that has its name, or empty DATA_DIR and join under another NODE_NAME"
+        yield Finding("replica", "bad", f"this replica cannot rejoin: {reason}", fix)
+    for folder, reason in state.get("set_aside", {}).items():
+        problem = f"this node replaced its tables, because {reason}"
+        fix = f"delete {folder} unless you need its writes; {MANUAL}"
+        if state.get("role") == "joining":  # the folder may hold the only copy of some writes
+            problem = f"this node is replacing its tables, because {reason}"
+            fix = (
+                f"keep {folder} until it has caught up. If the other voters cannot form a "
+                "majority, run `hexhub cluster recover` on an intact member"
+            )
+        yield Finding("history", "note", problem, fix)

@@ -1,0 +1,257 @@
+"""`hexhub doctor` network checks: DNS, node health, cluster members, S3, SMTP and the upstream."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import socket
+from collections.abc import Iterator
+from datetime import datetime
+from email.utils import parsedate_to_datetime
+from urllib.parse import urlsplit
+
+from hexhub.cli.common.http_client import create_client
+from hexhub.cli.diagnostics import health
+from hexhub.cli.diagnostics.checks_local import Finding, now
+from hexhub.cli.diagnostics.cluster_state import read_state
+from hexhub.cli.framework.node import Failed, Options
+from hexhub.config import Config
+from hexhub.errors import HubError
+from hexhub.formats import mail_server
+from hexhub.proxies import proxy_for
+
+DIAL_S = 3.0
+MAIL_S = 10.0
+SLOW_S = 5
+SKEW_NOTE_S, SKEW_BAD_S = 2.0, 30.0
+SET_CLOCK = "enable NTP (timedatectl set-ntp true)"
+HEALTH_LABELS = {"applied": "applied log index", "behind": "awaiting replication"}
+
+
+def check_dns(config: Config) -> Iterator[Finding]:
+    """Check that every configured host name resolves."""
+    names = {urlsplit(config.url).hostname or "": f"of {config.url}"}
+    if config.docs_host:
+        names[config.docs_host.partition(":")[0]] = "of DOCS_HOST"
+    if config.cluster_dns_hostname:
+        names[config.cluster_dns_hostname] = "of CLUSTER_DNS_HOSTNAME"
+    for member in config.cluster_nodes:
+        names[member.partition("@")[2].partition(":")[0]] = "in CLUSTER_NODES"
+    for host, whence in names.items():
+        try:
+            addresses = {item[4][0] for item in socket.getaddrinfo(host, None)}
+        except OSError:
+            yield Finding("dns", "bad", f"{host} {whence} cannot be resolved", "add it to DNS")
+            continue
+        yield Finding("dns", "ok", f"{host} resolves to {', '.join(sorted(map(str, addresses)))}")
+
+
+def check_node(options: Options) -> Iterator[Finding]:
+    """Check the health endpoint of the node."""
+    try:
+        began = now()
+        status, body = health.request_health(options, "/health")
+    except Failed as error:
+        yield Finding("node", "bad", str(error), "start the node, or check its log")
+        return
+    taken = (now() - began).total_seconds()
+    value = json.loads(body)
+    for part, state in value.get("parts", {}).items():
+        # the state of the upstream is reported, and never counts as a failure of the node
+        level = "ok" if state.get("ok") else "note" if part == "upstream" else "bad"
+        fix = state.pop("fix", "docs/operations/README.md")
+        details = ", ".join(_describe_health(*each) for each in state.items() if each[0] != "ok")
+        yield Finding(part, level, details or "healthy", "" if level == "ok" else fix)
+    yield Finding("node", "ok" if status == 200 else "bad", f"/health returned {status}")
+    if taken > SLOW_S:
+        yield Finding("node", "note", f"took {taken:.1f} s to respond", "check its load")
+
+
+def _describe_health(name: str, value: object) -> str:
+    if isinstance(value, bool):
+        value = "yes" if value else "no"
+    return f"{HEALTH_LABELS.get(name, name.replace('_', ' '))} {value}"
+
+
+def check_signing_key(options: Options) -> Iterator[Finding]:
+    """Check that SIGNING_KEY_FILE matches the hub's signing key."""
+    from hexhub.formats import signing_key
+
+    seen = options.request("GET", "/public-key")["fingerprint"]
+    file = None if options.is_remote else options.config.signing_key_file
+    yield Finding("keys", "ok", f"the registry is signed by {seen}")
+    if file is None:
+        return
+    try:
+        wanted = signing_key.fingerprint(signing_key.load_private_key(file.read_bytes()))
+    except (OSError, HubError):
+        return
+    if wanted != seen:
+        said = f"SIGNING_KEY_FILE is {wanted}, which is not the hub's key"
+        yield Finding("keys", "bad", said, "unset it: it is only read when a hub is created")
+
+
+def check_members(options: Options) -> Iterator[Finding]:
+    """Check each member's reachability, replication lag and clock skew."""
+    seen = read_state(options)
+    clocks = options.request("GET", "/cluster/clocks")
+    refused = dict(seen.get("refused", {}))
+    for member in seen["members"]:
+        name = member["name"]
+        if name == seen["node"]:
+            continue
+        about = f"member {name}"
+        if not member["reachable"] and member.get("replica"):
+            yield Finding(
+                about, "note", "read replica, unreachable; the quorum is unaffected", _REACH
+            )
+            continue
+        if not member["reachable"]:
+            refusal = refused.pop(member["address"], None)
+            if refusal is None and options.is_remote:  # cluster addresses mean nothing here
+                yield Finding(about, "bad", f"unreachable from {seen['node']}", _REACH)
+            elif refusal is None:
+                yield Finding(about, "bad", _unreachable(member["address"]), _REACH)
+            else:
+                yield Finding(about, "bad", f"handshake failed: {refusal}", _REFUSED)
+            continue
+        version = member["version"] or "unknown"
+        said = f"{member['role']}, {member['lag']} entries behind, version {version}"
+        yield Finding(about, "ok", said)
+        if clocks.get(name) is not None:
+            yield _clock(f"of {name}", clocks[name])
+    for address, why in refused.items():
+        yield Finding(f"node at {address}", "bad", f"handshake failed: {why}", _REFUSED)
+
+
+_REFUSED = "see docs/operations/cluster.md"
+_REACH = (
+    "start it, or check CLUSTER_PORT, CLUSTER_ADVERTISE and the network between the nodes. "
+    "If the nodes' addresses have changed, list the new ones in CLUSTER_NODES"
+)
+
+
+def _unreachable(address: str) -> str:
+    host, _, port = address.rpartition(":")
+    try:
+        socket.create_connection((host.strip("[]"), int(port)), DIAL_S).close()
+    except (OSError, ValueError) as error:
+        reason = getattr(error, "strerror", None) or error
+        return f"unreachable; cannot connect to {address or 'its address'}: {reason}"
+    return f"not responding, although {address} accepts connections"
+
+
+def _clock(whose: str, ahead_s: float) -> Finding:
+    off = abs(ahead_s)
+    level = "bad" if off > SKEW_BAD_S else "note" if off > SKEW_NOTE_S else "ok"
+    way = "ahead of" if ahead_s > 0 else "behind"
+    said = (
+        f"the clock {whose} is {off:.1f} s {way} the local clock"
+        if off > 0.1
+        else f"in sync with the clock {whose}"
+    )
+    return Finding("clock", level, said, "" if level == "ok" else SET_CLOCK)
+
+
+def check_bucket(config: Config) -> Iterator[Finding]:
+    """Check bucket permissions by writing, reading and deleting a test object."""
+    if config.storage_type == "local":
+        return
+    from hexhub.node import components
+
+    try:
+        removes_for_good, wrong_region = asyncio.run(_try_bucket(config))
+    except (HubError, OSError) as error:
+        yield Finding("bucket", "bad", str(error), "see docs/operations/storage.md#troubleshoot-s3")
+        return
+    yield Finding("bucket", "ok", f"{config.s3_bucket} allows write, read and delete")
+    if not removes_for_good:
+        yield Finding("bucket", "note", "deleted objects remain readable", components.VERSIONS)
+    if wrong_region:
+        yield Finding("bucket", "note", "the bucket is in another region", components.REGION)
+
+
+async def _try_bucket(config: Config) -> tuple[bool, bool]:
+    """Probe the bucket. Return whether deletions are permanent, and whether the region is wrong."""
+    from hexhub.node import components
+    from hexhub.storage.s3 import S3Storage
+
+    storage = await S3Storage.connect(components.bucket_of(config))
+    try:
+        await storage.check()
+        return storage.removes_for_good, storage.wrong_region
+    finally:
+        await storage.close()
+
+
+def check_smtp(config: Config) -> Iterator[Finding]:
+    """Check the SMTP connection, TLS and credentials without sending an email."""
+    if config.smtp_url is None:
+        yield Finding("mail", "note", "email is not configured", "set SMTP_URL")
+        return
+    server = mail_server.parse(config.smtp_url.reveal())
+    failed = asyncio.run(_try_mail(server))
+    if failed is None:
+        yield Finding("mail", "ok", f"{server.host} is reachable")
+    else:
+        yield Finding("mail", "bad", f"{server.host}: {failed}", "check SMTP_URL")
+
+
+async def _try_mail(server: mail_server.MailServer) -> str | None:
+    """Connect to the SMTP server and return the error, if any."""
+    from hexhub.mail.delivery import Connection
+
+    connection = Connection(server, None)
+    try:
+        async with asyncio.timeout(MAIL_S):
+            failure = await connection.open()
+    except TimeoutError:
+        return f"timed out after {MAIL_S:.0f} seconds"
+    finally:
+        await connection.close()
+    return failure.text if failure else None
+
+
+def check_upstream(config: Config) -> Iterator[Finding]:
+    """Check the upstream's reachability (through any configured proxy) and clock skew."""
+    if not config.upstream_enabled:
+        return
+    if config.offline:
+        yield Finding("upstream", "ok", "not checked: OFFLINE=true")
+        return
+    if config.upstream_key_unknown:
+        from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN
+
+        yield Finding("upstream", "bad", f"{config.upstream_url}: {KEY_UNKNOWN}", KEY_COMMAND)
+    from aiohttp import ClientError, ClientSSLError  # deferred for startup time
+
+    host = urlsplit(config.upstream_repo_url).hostname
+    before = now()
+    try:
+        date = asyncio.run(_fetch_upstream_time(config))
+    except (ClientError, Failed, OSError, ValueError) as error:
+        reason = str(error) or type(error).__name__
+        if isinstance(error, ClientSSLError | Failed):
+            fix = "set HEXHUB_UPSTREAM_CA_FILE to its CA certificates"
+        else:
+            fix = "allow it in the firewall, set HTTPS_PROXY, or set OFFLINE=true"
+        yield Finding("upstream", "note", f"{host} cannot be reached ({reason})", fix)
+        return
+    yield Finding("upstream", "ok", f"{host} is reachable")
+    if date is not None:
+        between = before + (now() - before) / 2
+        # The Date header is truncated to whole seconds, so add the mean error.
+        yield _clock(f"of {host}", (date - between).total_seconds() + 0.5)
+
+
+async def _fetch_upstream_time(config: Config) -> datetime | None:
+    """Return the time in the upstream's Date header, if it sends one. Errors have one too."""
+    ca_file = config.upstream_ca_file
+    client = create_client("doctor", time_s=DIAL_S, ca_file=ca_file, proxy=proxy_for)
+    try:
+        async with client.open("HEAD", config.upstream_repo_url + "/") as response:
+            text = response.headers.get("Date")
+    finally:
+        await client.close()
+    found = parsedate_to_datetime(text) if text else None
+    return found if found is None or found.tzinfo else None

@@ -1,0 +1,59 @@
+"""Doctor checks for SSO deprovisioning and encrypted values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from hexhub.cli.diagnostics.checks_local import Finding
+from hexhub.cli.diagnostics.checks_upgrade import ACTIONS
+from hexhub.cli.framework.node import Options
+
+NAMES_SHOWN = 10
+GAPS = {
+    "unchecked_users": (
+        "Users who cannot be re-checked",
+        "ask them to sign in with SSO again; if that stores no refresh token, "
+        "set HEXHUB_OIDC_PROMPT_CONSENT=true first (not for Entra ID)",
+    ),
+    "unmatched_scim_users": (
+        "SCIM users without a matching account",
+        "ask them to sign in with SSO; if they have, check that HEXHUB_OIDC_SCIM_CLAIM names the "
+        "claim that equals their externalId",
+    ),
+    "detached_accounts": ("Accounts detached from SCIM", "ask them to link SSO, or suspend them"),
+    "restricted_accounts": (
+        "Accounts that differ from the directory",
+        "suspend those who are not entitled to access, and ask the others to sign in with SSO",
+    ),
+    "earlier_issuers": (
+        "Earlier issuer URLs",
+        "run `hexhub sso move` if the provider only moved, or `hexhub sso move --new-provider`",
+    ),
+}
+
+
+def _names(rows: list[dict[str, str]]) -> str:
+    names = ", ".join(row["name"] for row in rows[:NAMES_SHOWN])
+    return f"{names} and {len(rows) - NAMES_SHOWN} more" if len(rows) > NAMES_SHOWN else names
+
+
+def check_deprovisioning(options: Options) -> Iterator[Finding]:
+    """Report users who would retain access after leaving."""
+    status = options.request("GET", "/sso/status")
+    for key, (title, advice) in GAPS.items():
+        if status.get(key):  # a node before 0.5.0 reports fewer
+            fix = f"{advice}; for details run `hexhub sso status`"
+            level = "bad" if key == "earlier_issuers" else "note"
+            action = key if key in ACTIONS else ""
+            yield Finding("sso", level, f"{title}: {_names(status[key])}", fix, action)
+
+
+def check_encrypted_values(options: Options) -> Iterator[Finding]:
+    """Report a stale root secret, and values that the current one does not decrypt."""
+    status = options.request("GET", "/secret/status")
+    if status["stale"]:
+        fix = "restart every node with the new SECRET_KEY_BASE"
+        yield Finding("encryption", "bad", "this node still uses the previous root secret", fix)
+    elif status["unreadable"]:
+        problem = f"encrypted with another root secret: {_names(status['unreadable'])}"
+        yield Finding("encryption", "bad", problem, "hexhub secret repair", "unreadable_values")

@@ -1,0 +1,56 @@
+"""Reads the cluster state, for `hexhub cluster` and `hexhub doctor`."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+import click
+
+from hexhub.cli.common.transport import Request
+from hexhub.cli.framework.node import Failed, Options
+
+REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub"
+
+
+def read_state(options: Options, *, objects: bool = False) -> dict[str, Any]:
+    """Return the cluster state. The status is ignored, because it is 503 without a quorum."""
+    query = {"objects": "true"} if objects else None
+    with options.open("GET", "/cluster", query=query, check=False) as response:
+        value = response.json()
+    if not isinstance(value, dict) or "members" not in value:
+        if options.is_remote and response.status >= 400:
+            raise response.failure()
+        raise Failed("the node did not report its state", 6)
+    return value
+
+
+def inactivity(state: dict[str, Any]) -> tuple[str, str] | None:
+    """Return why a node is unjoined or superseded, and the next step."""
+    if state.get("state") in ("unjoined", "superseded") and state.get("state_reason"):
+        return state["state_reason"], state["next_step"]
+    if state.get("former_member"):  # a release before 0.5.0 reports only this
+        return "this node is no longer a cluster member", REJOIN
+    return None
+
+
+def read_any_state(options: Options, *, objects: bool = False) -> dict[str, Any]:
+    """Return the cluster state, or its public part if a hub without a quorum cannot authenticate.
+
+    Renewing a login is a write, so most logins are unusable during a quorum loss.
+    """
+    try:
+        return read_state(options, objects=objects)
+    except Failed as error:
+        if not options.is_remote or error.exit_code != 6:
+            raise
+        value = None
+        request = Request("GET", "/api/cluster/status")
+        with suppress(Failed), options.hub_client.connection.open(request) as response:
+            value = response.json()
+        if not isinstance(value, dict) or value.get("quorum") is not False:
+            raise
+        if options.node not in (None, value["node"]):
+            raise
+    click.echo("hexhub: cannot authenticate without a quorum; showing the public status", err=True)
+    return value

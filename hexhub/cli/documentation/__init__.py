@@ -1,0 +1,1 @@
+"""Commands that describe HexHub and its command line."""

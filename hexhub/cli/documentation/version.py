@@ -1,0 +1,18 @@
+"""The command `hexhub version`."""
+
+from __future__ import annotations
+
+import click
+
+from hexhub import __version__
+from hexhub.cli.framework.node import as_json, show
+
+
+@click.command()
+@as_json
+def version(as_json: bool) -> None:
+    """Print the HexHub version."""
+    show({"version": __version__}, as_json, f"hexhub {__version__}")
+
+
+COMMANDS = (version,)

@@ -1,0 +1,1 @@
+"""The table of commands, their help and options, and the selection of a node or hub."""

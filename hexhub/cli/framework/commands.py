@@ -1,0 +1,165 @@
+"""The table of top-level commands, whose modules are imported on first use.
+
+Some commands need the whole application, which takes five times as long to import as the rest:
+`hexhub rules list` should not wait for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, MutableMapping
+from importlib import import_module
+
+import click
+
+from hexhub.cli.framework.examples import examples_for
+from hexhub.cli.framework.targets import enforce_targets
+
+COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
+    "advisory": ("security.advisory",),
+    "apply": ("automation.hub_config",),
+    "audit": ("maintenance.audit",),
+    "backup": ("maintenance.backup",),
+    "check": ("security.check",),
+    "client": ("accounts.client",),
+    "cluster": ("maintenance.cluster", "maintenance.cluster_recovery"),
+    "completion": ("documentation.completion",),
+    "compact": ("maintenance.compact",),
+    "config": ("server.config", "server.config_init"),
+    "doctor": ("doctor",),
+    "export": ("automation.hub_config",),
+    "gen-config": ("server.gen_config", "server.service"),
+    "health": ("diagnostics.health",),
+    "help": ("documentation.help",),
+    "hook": ("automation.webhooks",),
+    "import": ("imports.importing", "imports.import_hub"),
+    "issuer": ("security.trusted_publishing",),
+    "job": ("jobs",),
+    "key": ("accounts.key",),
+    "login": ("accounts.login",),
+    "logout": ("accounts.login",),
+    "man": ("documentation.manual",),
+    "mcp": ("automation.mcp",),
+    "mirror": ("mirroring.bundle", "mirroring.sources"),
+    "network": ("accounts.network",),
+    "notice": ("maintenance.notice",),
+    "org": (
+        "accounts.org",
+        "accounts.members",
+        "accounts.invitations",
+        "packages.publishing",
+        "packages.removals",
+    ),
+    "package": ("packages.package", "packages.publishing", "packages.removals"),
+    "policy": ("security.policy",),
+    "public-key": ("packages.public_key",),
+    "publish": ("packages.publish",),
+    "publisher": ("security.trusted_publishing",),
+    "quota": ("packages.quota",),
+    "retention": ("packages.retention",),
+    "routes": ("documentation.routes",),
+    "rules": ("security.rules",),
+    "secret": ("server.secret",),
+    "serve": ("server.serve",),
+    "service": ("server.service_install", "server.service_rotation"),
+    "signing-key": ("security.signing_key",),
+    "sso": ("accounts.sso", "accounts.scim"),
+    "storage": ("maintenance.storage",),
+    "tables": ("maintenance.tables",),
+    "takeover": ("maintenance.takeover",),
+    "upstream": ("mirroring.upstream",),
+    "user": ("accounts.user",),
+    "verify": ("security.verify",),
+    "version": ("documentation.version",),
+    "whoami": ("accounts.login",),
+}
+"""The first module has the command (in its COMMANDS), the others add subcommands to it."""
+
+SECTIONS: Mapping[str, tuple[str, ...]] = {
+    "Server": ("serve", "service", "config", "gen-config", "health", "doctor", "cluster"),
+    "Remote administration": ("login", "logout", "whoami"),
+    "Users and access": ("user", "org", "key", "sso", "client", "network"),
+    "Packages": (
+        "package",
+        "publish",
+        "mirror",
+        "upstream",
+        "import",
+        "retention",
+        "quota",
+        "public-key",
+    ),
+    "Supply chain security": (
+        "check",
+        "verify",
+        "advisory",
+        "rules",
+        "policy",
+        "publisher",
+        "issuer",
+        "signing-key",
+    ),
+    "Data and maintenance": (
+        "backup",
+        "takeover",
+        "storage",
+        "tables",
+        "compact",
+        "job",
+        "secret",
+        "audit",
+        "notice",
+    ),
+    "Automation": ("apply", "export", "hook", "mcp"),
+    "Reference": ("help", "man", "completion", "routes", "version"),
+}
+"""The grouping of commands in `--help` and docs/cli.md."""
+
+EXIT_CODES = {
+    0: "success",
+    1: "failure",
+    2: "usage error",
+    3: "not found",
+    4: "permission denied",
+    5: "invalid, blocked by a rule, or already exists",
+    6: "node unreachable, no quorum, or check incomplete",
+    7: "corrupt or modified data",
+    10: "partial success; the output lists what remains",
+    11: "the plan has changes (`apply --plan --exit-code`)",
+    130: "interrupted",
+}
+
+
+def _set_epilogs(command: click.Command, path: str) -> None:
+    """End the help of a command and its subcommands with examples and exit codes."""
+    command.epilog = "Exit codes: 0 success, 1 failure, 2 usage error (more: `hexhub --help`)."
+    if examples := examples_for(path):
+        # Click does not rewrap a paragraph that starts with \b.
+        command.epilog = "\n  ".join(["\b\nExamples:", *examples]) + f"\n\n{command.epilog}"
+    if isinstance(command, click.Group):
+        for name, subcommand in command.commands.items():
+            if not subcommand.hidden:  # a hidden group shares the commands of a visible one
+                _set_epilogs(subcommand, f"{path} {name}")
+
+
+class Commands(MutableMapping[str, click.Command]):
+    """A read-only mapping that imports each command when click looks it up."""
+
+    def __getitem__(self, word: str) -> click.Command:
+        home, *_ = [import_module(f"hexhub.cli.{name}") for name in COMMAND_MODULES[word]]
+        declared: tuple[click.Command, ...] = home.COMMANDS
+        command = next(command for command in declared if command.name == word)
+        _set_epilogs(command, word)
+        enforce_targets(command, word)
+        return command
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(COMMAND_MODULES)
+
+    def __len__(self) -> int:
+        return len(COMMAND_MODULES)
+
+    def __setitem__(self, word: str, command: click.Command) -> None:
+        raise TypeError("add a command to COMMAND_MODULES")
+
+    def __delitem__(self, word: str) -> None:
+        raise TypeError("remove a command from COMMAND_MODULES")

@@ -1,0 +1,149 @@
+"""`hexhub import hub`: a verified, resumable import from another Hex server."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from hexhub.cli.framework import input_files
+from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.node import Failed, Options, as_json
+from hexhub.cli.imports.importing import dry_run, import_, repository_option, user_option
+from hexhub.cli.imports.report import UNVERIFIED, Report
+from hexhub.errors import Malformed
+
+if TYPE_CHECKING:
+    from hexhub.cli.imports.source_client import SourceLocation
+
+
+@import_.command("hub")
+@click.argument("url")
+@click.option(
+    "--api", "api_url", metavar="URL", help="The source's API URL.", show_default="URL/api"
+)
+@click.option("--organization", metavar="ORG", help="The source organization.")
+@click.option(
+    "--key-file",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False, allow_dash=True),
+    help="A file with an API key for the source, or - for standard input.",
+)
+@click.option(
+    "--public-key",
+    "pem_file",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="The repository's public key (PEM).",
+)
+@click.option("--fingerprint", metavar="SHA256:…", help="The expected public key fingerprint.")
+@click.option(
+    "--ca-file",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="CA certificates (PEM) for the source's TLS certificate.",
+)
+@click.option(
+    "--package",
+    "packages",
+    multiple=True,
+    metavar="NAME",
+    help="Import only this package. Repeatable.",
+)
+@click.option("--docs/--no-docs", default=True, show_default=True, help="Import documentation too.")
+@click.option("--owners/--no-owners", default=True, show_default=True, help="Import owners too.")
+@repository_option
+@user_option
+@dry_run
+@as_json
+@click.pass_obj
+def hub(
+    options: Options,
+    url: str,
+    api_url: str | None,
+    organization: str | None,
+    key_file: Path | None,
+    pem_file: Path | None,
+    fingerprint: str | None,
+    ca_file: Path | None,
+    packages: tuple[str, ...],
+    docs: bool,
+    owners: bool,
+    repository: str,
+    user: str,
+    dry_run: bool,
+    as_json: bool,
+) -> None:
+    """Import a repository from another Hex server.
+
+    Names, versions, checksums and retirements are verified with the key that --public-key or
+    --fingerprint specifies. Owners are imported if a local account has the same username. A HexHub
+    that mirrors an upstream serves its own packages, merged with the upstream's, at URL/repo.
+
+    The import waits for a rate limit. Existing releases are skipped, so rerunning it resumes.
+    Exit codes: 7 signature verification failed, 10 partial success.
+    """
+    if pem_file is None and fingerprint is None:
+        raise click.UsageError("specify the key to trust with --public-key FILE or --fingerprint")
+    from hexhub.cli.imports.hub import HubSource, ImportScope
+    from hexhub.cli.imports.journal import Journal
+    from hexhub.cli.imports.pipeline import INTERRUPTED, NO_TARGET, Pipeline
+    from hexhub.cli.imports.source import SourceUnavailable
+    from hexhub.cli.imports.source_client import connect_source
+    from hexhub.cli.imports.target import NOT_FOUND, Target
+
+    place = _source_location(url, api_url, organization, _key(key_file))
+    pem = None if pem_file is None else input_files.read_text(pem_file).encode()
+    report, target = Report(), Target(options, repository)
+    journal = Journal(f"{place.tree} {place.api}")
+
+    async def run() -> None:
+        async with connect_source(place, ca_file, patient=True) as client:
+            await client.trust(pem, fingerprint)
+            source = HubSource(client, ImportScope(packages, docs, owners), journal, report)
+            await Pipeline(source, target, report, user=user, dry_run=dry_run).run()
+            if repository == "hexpm" and client.repository not in (None, repository):
+                report.warnings["repository"] = (
+                    f"the source is {client.repository}, but the target is the public "
+                    "repository: use --repository for an organization"
+                )
+
+    try:
+        asyncio.run(run())
+    except Malformed as error:
+        raise Failed(f"{place.registry_url}: {error}", UNVERIFIED) from None
+    except SourceUnavailable as error:
+        raise Failed(str(error), 1) from None
+    if NO_TARGET in report.skipped:
+        raise Failed(with_hub(report.skipped[NO_TARGET]), NOT_FOUND)
+    if (owners and journal.owners) or (docs and journal.docs):
+        report.warnings["resumed"] = (
+            "some owners and docs were read by the interrupted run: "
+            "run this again if they have changed since"
+        )
+    if INTERRUPTED not in report.skipped:
+        journal.delete()
+    report.finish(as_json=as_json, dry_run=dry_run)
+
+
+def _key(file: Path | None) -> str | None:
+    if file is None:
+        return None
+    text = sys.stdin.readline() if str(file) == "-" else input_files.read_text(file)
+    text = text.strip()
+    if not text or not text.isascii() or not text.isprintable():
+        raise Failed("the key must be one line of printable characters", 2)
+    return text
+
+
+def _source_location(
+    url: str, api_url: str | None, organization: str | None, key: str | None
+) -> SourceLocation:
+    from hexhub.cli.imports.source_client import SourceLocation, validate_url
+
+    try:
+        registry_url = validate_url(url, key=key is not None)
+        api = validate_url(api_url or f"{registry_url.removesuffix('/repo')}/api", key=bool(key))
+    except ValueError as error:
+        raise Failed(f"the URL {error}", 2) from None
+    return SourceLocation(registry_url, api, organization, organization, key)

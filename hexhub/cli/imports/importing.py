@@ -1,0 +1,88 @@
+"""The `import` group, and its commands for a static registry and a Phoenix HexHub backup."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import click
+
+from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json
+from hexhub.cli.imports.report import UNVERIFIED, Report
+
+
+@click.group("import", cls=CommandGroup)
+def import_() -> None:
+    """Import packages from another registry or a backup.
+
+    Tarballs are imported unchanged, and the result is compared with the source. Rerun an import to
+    resume or repair it. Exit code 10: items were skipped, differ, or could not be verified.
+    """
+
+
+repository_option = click.option(
+    "--repository", default="hexpm", show_default=True, help="The repository to import into."
+)
+user_option = click.option(
+    "--user", required=True, help="The publisher for packages without a local owner."
+)
+dry_run = click.option("--dry-run", is_flag=True, help="Validate without importing.")
+
+
+@import_.command("static")
+@click.argument("folder", type=click.Path(path_type=Path, exists=True, file_okay=False))
+@repository_option
+@user_option
+@dry_run
+@as_json
+@click.pass_obj
+def static(
+    options: Options, folder: Path, repository: str, user: str, dry_run: bool, as_json: bool
+) -> None:
+    """Import a static registry built by `mix hex.registry build`.
+
+    FOLDER contains tarballs/, packages/ and public_key.
+    """
+    from hexhub.cli.imports.pipeline import Pipeline
+    from hexhub.cli.imports.static import open_static
+    from hexhub.cli.imports.target import Target
+
+    report, target = Report(), Target(options, repository)
+    source = open_static(folder, report)
+    asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
+    report.finish(as_json=as_json, dry_run=dry_run)
+
+
+@import_.command("phoenix")
+@click.argument("file", type=click.Path(path_type=Path, exists=True, dir_okay=False))
+@repository_option
+@user_option
+@dry_run
+@as_json
+@click.pass_obj
+def phoenix(
+    options: Options, file: Path, repository: str, user: str, dry_run: bool, as_json: bool
+) -> None:
+    """Import users, owners, releases and docs from a Phoenix HexHub backup.
+
+    Passwords are not imported. Create a reset link for each user with `hexhub user password NAME`.
+    """
+    from hexhub.cli.imports.phoenix import PhoenixBackup
+    from hexhub.cli.imports.pipeline import Pipeline
+    from hexhub.cli.imports.target import Target
+
+    report, target = Report(), Target(options, repository)
+    try:
+        with open_tar(file) as archive:
+            source = PhoenixBackup(archive, report)
+            if repository == "hexpm":
+                source.warn_about_private_packages(report)
+            asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
+    except READ_ERRORS as error:
+        raise Failed(f"{file} cannot be read: {error}", UNVERIFIED) from None
+    report.finish(as_json=as_json, dry_run=dry_run)
+
+
+COMMANDS = (import_,)

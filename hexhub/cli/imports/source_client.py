@@ -1,0 +1,376 @@
+"""Client for importing from another Hex server: its signed registry, tarballs and API.
+
+Responses are limited in size, and transient failures are retried. Names, versions, checksums and
+retirements are verified with the repository's public key. Owners and documentation are unsigned.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import netrc
+import os
+import sys
+import time
+import zlib
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from pathlib import Path
+from typing import TypeVar
+from urllib.parse import quote, urlsplit
+
+import aiohttp
+import click
+import msgspec
+from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
+from yarl import URL
+
+from hexhub import outbound
+from hexhub.cli.common.http_client import create_client
+from hexhub.cli.common.progress import Progress
+from hexhub.cli.imports.source import (
+    FILE_SIZE_MAX,
+    OwnersHidden,
+    SourceUnavailable as SourceUnavailable,
+    Unverifiable,
+)
+from hexhub.config.values import http_url
+from hexhub.errors import Malformed
+from hexhub.formats import envelope, registry, signing_key
+from hexhub.formats.registry_values import RegistryPackage, Versions
+
+TRIES = 4
+WAIT_S = 1.0
+WAIT_MAX_S = 30.0
+SILENT_WAIT_MAX_S = 5.0
+PATIENCE_S = 2 * 3600.0
+"""The longest that one request of an import waits for a rate limit."""
+REDIRECTS = 10
+TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=15.0, sock_read=60.0)
+"""A large download may take any time, as long as it progresses."""
+RESOURCE_SIZE_MAX = 64 << 20
+JSON_SIZE_MAX = 16 << 20
+PEM_SIZE_MAX = 64 << 10
+ABSENT = (403, 404, 410)
+RETRY_STATUSES = (408, 429, 500, 502, 503, 504)
+GZIP_MAGIC = b"\x1f\x8b"
+PAGES_MAX = 1000
+
+T = TypeVar("T")
+
+
+class ApiRelease(msgspec.Struct, frozen=True):
+    """A release in the source's API."""
+
+    version: str
+    has_docs: bool | None = None
+
+
+class ApiPackage(msgspec.Struct, frozen=True):
+    """A package in the source's API."""
+
+    name: str
+    releases: tuple[ApiRelease, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class SourceLocation:
+    """The location of a source repository. Its registry must be signed for `repository`.
+
+    Without `repository`, the first signed resource determines the name.
+    URLs have no trailing slash. `key` is the value of the Authorization header.
+    """
+
+    registry_url: str
+    api_url: str
+    repository: str | None
+    organization: str | None
+    key: str | None
+
+    @property
+    def tree(self) -> str:
+        """The base URL of the registry."""
+        return _below(self.registry_url, self.organization)
+
+    @property
+    def api(self) -> str:
+        """The base URL of packages in the API."""
+        return _below(self.api_url, self.organization)
+
+
+def _below(url: str, organization: str | None) -> str:
+    return f"{url}/repos/{_quoted(organization)}" if organization else url
+
+
+def _quoted(text: str | None) -> str:
+    return quote(text or "", safe="")
+
+
+def validate_url(url: str, *, key: bool) -> str:
+    """Normalize a URL. Raises ValueError if it is invalid or would expose the API key."""
+    url = http_url(url)
+    parts = urlsplit(url)
+    local = parts.hostname in ("localhost", "127.0.0.1", "::1")
+    if key and parts.scheme != "https" and not local:
+        raise ValueError("must be https: the key would be sent unencrypted")
+    return url
+
+
+def _netrc_logins() -> dict[str, str]:
+    """Return an Authorization header value for each host in `.netrc`, as mix would send it."""
+    try:
+        hosts = netrc.netrc(os.environ.get("NETRC") or Path.home() / ".netrc").hosts
+    except (OSError, RuntimeError, ValueError, netrc.NetrcParseError):
+        return {}
+    return {
+        host: "Basic " + base64.b64encode(f"{login or account}:{password}".encode()).decode()
+        for host, (login, account, password) in hosts.items()
+    }
+
+
+class SourceClient:
+    """Reads a source repository. Raises SourceUnavailable, or Malformed for invalid data."""
+
+    def __init__(self, client: outbound.Client, place: SourceLocation, patience_s: float) -> None:
+        self._client = client
+        self._patience_s = patience_s
+        self._announced_until = 0.0
+        self._logins = {} if place.key else _netrc_logins()
+        self._without_docs: dict[str, set[str]] = {}
+        self.repository = place.repository
+        self.place = place
+        self.key: RSAPublicKey | None = None
+
+    async def trust(self, pem: bytes | None, fingerprint: str | None) -> str:
+        """Use this public key, or the one that the server offers. Returns its fingerprint.
+
+        Raises Malformed if the key is invalid or its fingerprint does not match.
+        """
+        if pem is None:
+            pem = await self._get(f"{self.place.registry_url}/public_key", PEM_SIZE_MAX)
+        if pem is None:
+            raise SourceUnavailable(
+                "the server has no /public_key: specify the key with --public-key"
+            )
+        self.key = signing_key.load_public_key(pem)
+        seen = signing_key.fingerprint(self.key)
+        if fingerprint is not None and seen != fingerprint:
+            raise Malformed(f"the public key is {seen}, not {fingerprint}")
+        return seen
+
+    async def names(self) -> list[str]:
+        """Every package of the repository, verified with its key."""
+        payload = await self._signed("names")
+        if payload is None:
+            raise SourceUnavailable("there is no such repository, or the key may not read it")
+        names = registry.decode_names(payload)
+        self._same(names.repository)
+        return [entry.name for entry in names.packages]
+
+    async def versions(self) -> Versions | None:
+        """The index of all releases; None if the server has none."""
+        payload = await self._signed("versions")
+        if payload is None:
+            return None
+        index = registry.decode_versions(payload)
+        self._same(index.repository)
+        return index
+
+    async def package(self, name: str) -> RegistryPackage | None:
+        """The registry's entry of a package; None when there is no such package."""
+        payload = await self._signed(f"packages/{_quoted(name)}")
+        if payload is None:
+            return None
+        package = registry.decode_package(payload)
+        self._same(package.repository)
+        if package.name != name:
+            raise Malformed(f"the registry returned a different package: {package.name}")
+        return package
+
+    async def tarball(self, name: str, version: str) -> bytes | None:
+        """The tarball of a release, not verified yet."""
+        path = f"tarballs/{_quoted(name)}-{_quoted(version)}.tar"
+        return await self._get(f"{self.place.tree}/{path}", FILE_SIZE_MAX)
+
+    async def docs(self, name: str, version: str) -> bytes | None:
+        """The documentation of a release; None when there is none. Raises Unverifiable."""
+        url = f"{self.place.tree}/docs/{_quoted(name)}-{_quoted(version)}.tar.gz"
+        status, body = await self._fetch(url, FILE_SIZE_MAX, gzipped=True)
+        if status in (404, 410):
+            return None
+        # A bucket returns 403 for a missing file too, so only the API can tell.
+        if status == 403 and version in await self._versions_without_docs(name):
+            return None
+        if status != 200:
+            raise Unverifiable(f"the source returned {status}: check the key, or use --no-docs")
+        return body
+
+    async def _versions_without_docs(self, name: str) -> set[str]:
+        if name not in self._without_docs:
+            self._without_docs[name] = set()
+            with suppress(Unverifiable, SourceUnavailable):
+                package = await self._api(f"packages/{_quoted(name)}", ApiPackage)
+                lacking = {each.version for each in package.releases if each.has_docs is False}
+                self._without_docs[name] = lacking
+        return self._without_docs[name]
+
+    async def api_releases(self) -> dict[str, tuple[ApiRelease, ...]]:
+        """Return the releases by package that the API lists. Raises Unverifiable."""
+        found: dict[str, tuple[ApiRelease, ...]] = {}
+        for page in range(1, PAGES_MAX + 1):
+            rows = await self._api(f"packages?page={page}", list[ApiPackage])
+            if all(row.name in found for row in rows):
+                return found
+            found |= {row.name: row.releases for row in rows}
+        raise Unverifiable(f"the source's API lists more than {PAGES_MAX} pages")
+
+    async def _api(self, path: str, shape: type[T]) -> T:
+        url = f"{self.place.api}/{path}"
+        status, body = await self._fetch(url, JSON_SIZE_MAX, accept="application/json")
+        if status != 200:
+            raise Unverifiable(f"the source's API returned {status}")
+        try:
+            return msgspec.json.decode(body, type=shape)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+            raise Unverifiable("the source's API returned an unexpected response") from None
+
+    async def owners(self, name: str) -> dict[str, str]:
+        """Return each owner's level. Raises Unverifiable."""
+        url = f"{self.place.api}/packages/{_quoted(name)}/owners"
+        status, body = await self._fetch(url, JSON_SIZE_MAX, accept="application/json")
+        if status != 200:
+            advice = "check --api and --key-file, or use --no-owners"
+            raise OwnersHidden(f"the source's API returned {status}: {advice}")
+        with suppress(ValueError, RecursionError, TypeError, KeyError):
+            if isinstance(rows := json.loads(body), list):
+                return {
+                    str(row["username"]).lower(): str(row.get("level") or "full") for row in rows
+                }
+        raise Unverifiable("the response is not a list of owners: check --api, or use --no-owners")
+
+    def _same(self, repository: str) -> None:
+        self.repository = self.repository or repository
+        if repository != self.repository:
+            raise Malformed(f"the registry is signed for {repository!r}, not {self.repository!r}")
+
+    async def _signed(self, path: str) -> bytes | None:
+        assert self.key is not None
+        body = await self._get(f"{self.place.tree}/{path}", RESOURCE_SIZE_MAX, gzipped=True)
+        if body is None:
+            return None
+        return await asyncio.to_thread(envelope.unseal, body, self.key, size_max=RESOURCE_SIZE_MAX)
+
+    async def _get(self, url: str, size_max: int, *, gzipped: bool = False) -> bytes | None:
+        """Return the response body, or None if not found."""
+        status, body = await self._fetch(url, size_max, gzipped=gzipped)
+        if status != 200 and status not in ABSENT:
+            raise _unavailable(url, f"HTTP {status} for {urlsplit(url).path}")
+        return body if status == 200 else None
+
+    async def _fetch(
+        self, url: str, size_max: int, *, gzipped: bool = False, accept: str = "*/*"
+    ) -> tuple[int, bytes]:
+        """Return the final status and body. Retries transient failures and awaits rate limits."""
+        credential = self.place.key or self._logins.get(urlsplit(url).hostname or "")
+        headers = {"Accept": accept} | ({"Authorization": credential} if credential else {})
+        failures, attempts, waited_s = 0, 0, 0.0
+        while True:
+            limited, delay_s = False, None
+            try:
+                async with self._client.open(
+                    "GET",
+                    URL(url, encoded=True),
+                    headers=headers,
+                    redirects=REDIRECTS,
+                    timeout=TIMEOUT,
+                ) as response:
+                    status = response.status
+                    if status == 200:
+                        return status, await _read_body(response, size_max, gzipped=gzipped)
+                    if status not in RETRY_STATUSES:
+                        return status, b""
+                    reason = f"HTTP {status} for {urlsplit(url).path}"
+                    limited, delay_s = status == 429, _requested_delay_s(response)
+            except aiohttp.ClientConnectorCertificateError as error:
+                problem = getattr(error.certificate_error, "verify_message", error)
+                advice = "for a private certificate authority, specify its CA file"
+                raise _unavailable(url, f"invalid certificate ({problem}): {advice}") from None
+            except (outbound.NotAllowed, outbound.TooManyRedirects, ValueError):
+                raise _unavailable(url, "invalid redirect or proxy URL") from None
+            except (aiohttp.ClientError, TimeoutError, OSError) as error:
+                reason = str(error) or type(error).__name__
+            backoff_s = min(WAIT_S * 2 ** min(attempts, 10), WAIT_MAX_S)
+            delay_s = max(delay_s, WAIT_S) if delay_s is not None else backoff_s
+            attempts, failures, waited_s = (
+                attempts + 1,
+                failures + (not limited),
+                waited_s + delay_s,
+            )
+            if failures == TRIES or waited_s > self._patience_s:
+                raise _unavailable(url, reason)
+            if limited or delay_s > SILENT_WAIT_MAX_S:
+                self._announce(url, "rate limited by" if limited else "no response from", delay_s)
+            await asyncio.sleep(delay_s)
+
+    def _announce(self, url: str, cause: str, delay_s: float) -> None:
+        """Print one line for each wait, however many requests share it."""
+        if time.monotonic() >= self._announced_until:
+            self._announced_until = time.monotonic() + delay_s
+            done = f" ({Progress.reached})" if Progress.reached else ""
+            host = urlsplit(url).netloc
+            erase_bar = "\r\x1b[K" if sys.stderr.isatty() else ""
+            click.echo(f"{erase_bar}{cause} {host}; retrying in {delay_s:.0f} s{done}", err=True)
+
+
+def _unavailable(url: str, reason: str) -> SourceUnavailable:
+    return SourceUnavailable(f"the request to {urlsplit(url).netloc} failed: {reason}")
+
+
+def _requested_delay_s(response: aiohttp.ClientResponse) -> float | None:
+    """Return the wait from Retry-After, or from X-RateLimit-Reset, which hex.pm sends instead."""
+    now = datetime.now(UTC)  # noqa: TID251
+    with suppress(ValueError, OverflowError):  # prefer the server's clock
+        now = parsedate_to_datetime(response.headers.get("Date", "")).astimezone(UTC)
+    delay_s = outbound.retry_after_s(response, now)
+    reset = response.headers.get("X-RateLimit-Reset", "")
+    if delay_s is None and response.status == 429 and reset.isdecimal() and len(reset) == 10:
+        return max(0.0, int(reset) - now.timestamp())
+    return delay_s
+
+
+async def _read_body(response: aiohttp.ClientResponse, size_max: int, *, gzipped: bool) -> bytes:
+    """Read a body, which a proxy may have compressed unasked. `gzipped`: the file itself is."""
+    try:
+        body = await outbound.read(response, size_max)
+        if response.headers.get("Content-Encoding", "").lower() not in ("gzip", "x-gzip"):
+            return body
+        # Some servers label a gzip file as an encoding of its content.
+        if gzipped and zlib.decompressobj(envelope.GZIP).decompress(body, 2) != GZIP_MAGIC:
+            return body
+        inflate = zlib.decompressobj(envelope.GZIP)
+        body = inflate.decompress(body, size_max + 1)
+        if len(body) > size_max:
+            raise outbound.TooLarge
+        if not inflate.eof:
+            raise zlib.error
+        return body
+    except outbound.TooLarge:
+        raise Malformed(f"{response.url.path} is more than {size_max} bytes") from None
+    except zlib.error:
+        raise Malformed(f"{response.url.path} has an invalid gzip encoding") from None
+
+
+@asynccontextmanager
+async def connect_source(
+    place: SourceLocation, ca_file: Path | None, *, patient: bool = False
+) -> AsyncIterator[SourceClient]:
+    """Open a client for the source. A `patient` one waits for long rate limits. Raises Failed."""
+    client = create_client("import", time_s=PATIENCE_S, ca_file=ca_file)
+    try:
+        yield SourceClient(client, place, PATIENCE_S if patient else WAIT_MAX_S)
+    finally:
+        await client.close()

@@ -1,0 +1,1 @@
+"""Commands for the cluster, backups, storage and the audit log."""

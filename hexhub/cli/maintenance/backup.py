@@ -1,0 +1,384 @@
+"""Commands that back up a hub and restore it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+import click
+
+from hexhub.backup import (
+    InvalidBackup,
+    Progress,
+    catalog,
+    read,
+    secret as backup_secret,
+)
+from hexhub.cli.common import progress, transfers
+from hexhub.cli.framework import deleting, input_files
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.maintenance.backup_locations import (
+    CORRUPT,
+    LocationType,
+    Selection,
+    execute,
+    list_entries,
+)
+from hexhub.cli.maintenance.restore import Restore, warn_about_access
+from hexhub.formats.s3_url import S3Url
+
+PARTIAL = 10
+RUN_TIMEOUT_S = 7 * 86400.0
+path = click.Path(path_type=Path, dir_okay=False)
+passphrase_file = click.option(
+    "--passphrase-file",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="A file whose first line is the passphrase for the secrets in the backup.",
+)
+
+
+def _parse_time(
+    context: click.Context, option: click.Parameter, text: str | None
+) -> datetime | None:
+    try:
+        return None if text is None else catalog.parse_time(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+at_option = click.option(
+    "--at",
+    callback=_parse_time,
+    metavar="TIME",
+    help="Use the newest backup at or before this ISO 8601 time. The default time zone is UTC.",
+)
+include_incomplete = click.option(
+    "--include-incomplete",
+    is_flag=True,
+    help="In a directory, also consider files that are missing objects.",
+)
+
+
+def _passphrase(file: Path | None) -> str | None:
+    if file is None:
+        return None
+    text = input_files.read_text(file).partition("\n")[0].strip()
+    if len(text) < backup_secret.PASSPHRASE_MIN:
+        raise Failed(
+            f"{file}: the passphrase must have at least {backup_secret.PASSPHRASE_MIN} characters",
+            2,
+        )
+    return text
+
+
+@click.group("backup", cls=CommandGroup)
+def backup() -> None:
+    """Create, list, verify and restore backups."""
+
+
+@backup.command("create")
+@click.argument("file", type=path)
+@passphrase_file
+@click.option(
+    "--without-secrets",
+    is_flag=True,
+    help="Omit secrets. Restoring then requires the current SECRET_KEY_BASE.",
+)
+@click.option("--tables-only", is_flag=True, help="Omit tarballs and documentation.")
+@click.option("--force", is_flag=True, help="Replace FILE if it exists.")
+@as_json
+@click.pass_obj
+def create(
+    options: Options,
+    file: Path,
+    passphrase_file: Path | None,
+    without_secrets: bool,
+    tables_only: bool,
+    force: bool,
+    as_json: bool,
+) -> None:
+    """Write a backup of the running node to FILE and verify it.
+
+    Exit code 10: objects were missing or damaged on the hub and are not in the backup.
+    """
+    if (passphrase_file is None) == (not without_secrets):
+        raise Failed("specify either --passphrase-file or --without-secrets", 2)
+    if str(file) == "-":
+        raise Failed("a backup is verified as a file and cannot go to standard output: name one", 2)
+    if file.exists() and not force:
+        raise Failed(f"{file} already exists; use --force to replace it", 5)
+    body = {"passphrase": _passphrase(passphrase_file), "tables_only": tables_only}
+    began = time.monotonic()
+    try:
+        with options.request_stream("/backup", body) as pieces:
+            size, checked = _write_backup(file, pieces)
+    except InvalidBackup as error:
+        raise Failed(f"backup failed: {error}", CORRUPT) from None
+    if without_secrets:
+        click.echo(
+            "hexhub: this backup has no secrets: restoring it requires the "
+            "hub's current SECRET_KEY_BASE",
+            err=True,
+        )
+    if not checked.tables_checked:
+        click.echo(
+            f"hexhub: the checksums match, but the tables were not checked: upgrade this program to "
+            f"{checked.header.version}, then run `hexhub backup verify`",
+            err=True,
+        )
+    value = _describe_backup(str(file), checked.summary) | {
+        "tables_checked": checked.tables_checked,
+        "bytes": size,
+        "seconds": round(time.monotonic() - began, 2),
+    }
+    show(value, as_json, _format_summary(value))
+    _require_complete(value)
+
+
+def _require_complete(value: dict[str, Any]) -> None:
+    if value["missing"]:
+        raise Failed(f"{len(value['missing'])} objects are missing from the backup", PARTIAL)
+
+
+def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
+    """Fail if objects are missing, except for a file: existing scripts expect exit code 0."""
+    if isinstance(location, S3Url) or location.is_dir():
+        _require_complete(value)
+    elif value["missing"]:
+        click.echo(f"hexhub: {len(value['missing'])} objects are missing from the backup", err=True)
+
+
+def _write_backup(file: Path, pieces: Iterator[bytes]) -> tuple[int, read.VerifiedBackup]:
+    try:
+        return transfers.save(file, pieces, read.verify_download)
+    except (ConnectionError, TimeoutError):
+        raise  # Options.request_stream reports these as an unreachable node.
+    except OSError as error:
+        raise Failed(f"backup failed: {error.strerror or error}") from None
+
+
+def _describe_backup(file: str, checked: read.Summary) -> dict[str, Any]:
+    header = checked.header
+    return {
+        "file": file,
+        "created_at": header.created_at.isoformat(),
+        "version": header.version,
+        "node": header.node,
+        "applied": header.applied,
+        "fingerprint": header.fingerprint,
+        "secrets": header.secrets,
+        "tables_only": header.tables_only,
+        "objects": checked.objects,
+        "content_bytes": checked.size,
+        "missing": list(checked.missing),
+    }
+
+
+def _format_summary(value: dict[str, Any]) -> str:
+    state = "incomplete" if value["missing"] else "intact"
+    secrets = "secrets encrypted" if value["secrets"] == "wrapped" else "no secrets"
+    summary = (
+        f"{value['file']}: {state}, created at {value['created_at']}, "
+        f"log entry {value['applied']}, "
+        f"{value['objects']} objects, {value['content_bytes']} bytes, {secrets}, "
+        f"signed by {value['fingerprint']}"
+    )
+    return "\n".join([summary, *(f"missing  {checksum}" for checksum in value["missing"])])
+
+
+@contextmanager
+def _progress(what: str) -> Iterator[Progress]:
+    bar, done = progress.Progress(f"MB {what}"), 0
+
+    def step(size: int) -> None:
+        nonlocal done
+        done += size
+        bar.count(done // 1_000_000)
+
+    try:
+        yield step
+    finally:
+        bar.end()
+
+
+@backup.command("list")
+@click.argument("location", type=LocationType(file_okay=False), required=False)
+@as_json
+@click.pass_obj
+def list_backups(options: Options, location: Path | S3Url | None, as_json: bool) -> None:
+    """List scheduled backups, newest first.
+
+    LOCATION is a directory or s3://BUCKET/PREFIX, which this machine reads without a node. By
+    default, the running node lists its HEXHUB_BACKUP_DIR.
+    """
+    if location is None:
+        value = options.request("GET", "/backups")
+    elif options.hub:
+        raise Failed("a hub lists only its own HEXHUB_BACKUP_DIR: omit LOCATION or --hub", 2)
+    else:
+        entries = execute("listing", list_entries(options, location))
+        value = {"location": str(location), "backups": [e.as_json() for e in reversed(entries)]}
+    rows = [
+        (
+            each["created_at"],
+            "complete" if each["complete"] else "incomplete",
+            "-" if each["bytes"] is None else str(each["bytes"]),
+            each["name"],
+        )
+        for each in value["backups"]
+    ]
+    table = format_table(rows, ("CREATED", "STATE", "BYTES", "NAME"))
+    text = table if rows else f"No backups in {value['location']}."
+    show(value, as_json, text + (f"\nWarning: {value['problem']}" if value.get("problem") else ""))
+
+
+@backup.command("run")
+@click.option(
+    "--rescan", is_flag=True, help="List the bucket again, upload missing data, and prune."
+)
+@as_json
+@click.pass_obj
+def run(options: Options, rescan: bool, as_json: bool) -> None:
+    """Create a backup in the node's HEXHUB_BACKUP_DIR now.
+
+    Exit code 10: objects were missing or damaged on the hub, or old backups were not pruned.
+    """
+    value = options.request("POST", "/backups", body={"rescan": rescan}, timeout_s=RUN_TIMEOUT_S)
+    show_run(value, as_json)
+
+
+def show_run(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `backup run`. Raises Failed if it has a warning."""
+    show(value, as_json, f"{value['node']} created {value['name']} in {value['location']}.")
+    if value["warning"]:
+        raise Failed(value["warning"], PARTIAL)
+
+
+@backup.command("claim")
+@click.option("--dry-run", is_flag=True, help="Only show the current owner.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
+@as_json
+@click.pass_obj
+def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
+    """Make this cluster the owner of its HEXHUB_BACKUP_DIR.
+
+    `hexhub takeover` also claims the storage. Never run this in a drill. The previous owner can no longer create
+    backups there, and its backups expire under this cluster's retention policy.
+    """
+    value = options.request("POST", "/backups/claim", body={"dry_run": True})
+    others = ", ".join(f"cluster {m['cluster']} (node {m['node']})" for m in value["displaced"])
+    used = f"Other clusters registered in {value['location']}: {others or 'none'}."
+    if dry_run:
+        show(value, as_json, used)
+        return
+    if others and not yes and deleting.at_terminal():
+        deleting.confirm(f"{used}\nTheir backups will stop and expire. Claim it?", abort=True)
+    value = options.request("POST", "/backups/claim", body={"dry_run": False})
+    show(value, as_json, f"Cluster {value['cluster']} owns {value['location']}.")
+
+
+@backup.command("verify")
+@click.argument("file", type=LocationType())
+@at_option
+@include_incomplete
+@passphrase_file
+@as_json
+@click.pass_obj
+def verify(
+    options: Options,
+    file: Path | S3Url,
+    at: datetime | None,
+    include_incomplete: bool,
+    passphrase_file: Path | None,
+    as_json: bool,
+) -> None:
+    """Verify the integrity of a backup.
+
+    FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
+    With --passphrase-file, also verifies its keys. Exit code 7: the backup is corrupt. Exit code
+    10: objects are missing from the backup in a directory or bucket.
+    """
+
+    async def check() -> dict[str, Any]:
+        async with Selection(file, at, include_incomplete).open(options) as (name, found):
+            if passphrase_file is not None and found.header.secrets == "wrapped":
+                passphrase = _passphrase(passphrase_file)
+                if root := read.decrypt_root_secret(found.header, found.secret, passphrase):
+                    read.verify_root_secret(found.header, root)
+            with _progress("verified") as step:
+                return _describe_backup(name, await found.verify(step))
+
+    value = execute("verification", check())
+    show(value, as_json, _format_summary(value))
+    _report_missing(file, value)
+
+
+@backup.command("restore")
+@click.argument("file", type=LocationType())
+@at_option
+@include_incomplete
+@passphrase_file
+@click.option("--dry-run", is_flag=True, help="Validate the backup without restoring it.")
+@click.option(
+    "--replace",
+    is_flag=True,
+    help="After the backup is verified, move the node's existing data to DATA_DIR/replaced-*.",
+)
+@as_json
+@click.pass_obj
+def restore(
+    options: Options,
+    file: Path | S3Url,
+    at: datetime | None,
+    include_incomplete: bool,
+    passphrase_file: Path | None,
+    dry_run: bool,
+    replace: bool,
+    as_json: bool,
+) -> None:
+    """Restore a backup into the DATA_DIR of a stopped node.
+
+    FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
+    DATA_DIR must be empty, unless you add --replace. A warning names each access setting that is
+    more open than at backup time. Objects are written to the configured STORAGE_TYPE, so a backup of
+    local storage can be restored to S3.
+    The restored hub neither deletes from the original's storage nor writes to its backup
+    destination until you run `hexhub takeover`.
+    Exit code 10: the hub was restored from a directory or bucket without the listed objects.
+    """
+    inputs = [each for each in (file, passphrase_file) if isinstance(each, Path)]
+    job = Restore(options.local, _passphrase(passphrase_file), inputs, dry_run, replace, _progress)
+
+    async def work() -> dict[str, Any]:
+        async with Selection(file, at, include_incomplete).open(options) as (name, found):
+            checked = await job.run(found)
+        if checked.storage_incomplete:
+            click.echo(
+                "hexhub: warning: this backup contains no objects, and they are missing from the "
+                "configured storage. Downloads will fail. Start the node with the storage settings "
+                "from the time of the backup, or restore a backup that contains the objects.",
+                err=True,
+            )
+        return _describe_backup(name, checked) | {
+            "data_dir": str(options.config.data_dir),
+            "replaced": job.replaced and str(job.replaced),
+            "more_open": warn_about_access(options.local, checked.header),
+        }
+
+    value = execute("restore", work())
+    outcome = f"restored to {value['data_dir']}; start the node"
+    if dry_run:
+        outcome = f"the backup can be restored to {value['data_dir']}"
+    text = f"{_format_summary(value)}\n{outcome}"
+    if not dry_run:
+        text += "\nIf this hub replaces the original, then run `hexhub takeover`."
+    show(value, as_json, text)
+    _report_missing(file, value)
+
+
+COMMANDS = (backup,)

@@ -1,0 +1,120 @@
+"""Opens the backup that a command names: a file, or one in a directory or bucket."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Coroutine
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+
+from cluster import ClusterError
+from hexhub.backup import InvalidBackup, catalog
+from hexhub.backup.folder import BackupFolder
+from hexhub.backup.incremental.bucket import MANIFESTS, BackupBucket, BucketUnavailable, connect
+from hexhub.backup.incremental.download import BucketBackup
+from hexhub.backup.restore import Backup, FileBackup
+from hexhub.cli.diagnostics.checks_local import now
+from hexhub.cli.framework.node import Failed, Options
+from hexhub.errors import HubError, NotFound
+from hexhub.formats import s3_url
+from hexhub.formats.s3_url import S3Url
+from hexhub.storage import ownership
+
+T = TypeVar("T")
+CORRUPT = 7
+CLOCK_TOLERANCE = timedelta(hours=1)
+
+
+class LocationType(click.Path):
+    """An existing file or directory, or an S3 URL."""
+
+    def __init__(self, *, file_okay: bool = True) -> None:
+        super().__init__(path_type=Path, exists=True, file_okay=file_okay)
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        try:
+            return s3_url.parse(str(value)) or super().convert(value, param, ctx)
+        except ValueError as error:
+            self.fail(str(error), param, ctx)
+
+
+@dataclass(frozen=True)
+class Selection:
+    """The backup that the arguments of a command describe."""
+
+    location: Path | S3Url
+    at: datetime | None
+    include_incomplete: bool
+
+    @asynccontextmanager
+    async def open(self, options: Options) -> AsyncIterator[tuple[str, Backup]]:
+        """Yield the backup's path or URL, and the backup."""
+        location = self.location
+        if isinstance(location, S3Url):
+            async with _connect(options, location) as bucket:
+                # Backups share their blobs, so no earlier one has an object that a later one lacks.
+                name = await self._choose(bucket, include_incomplete=True)
+                backup = BucketBackup(bucket, await bucket.read_manifest(name))
+                yield f"{location}/{MANIFESTS}{name}", backup
+            return
+        if location.is_dir():
+            folder = BackupFolder(location)
+            location /= await self._choose(folder, include_incomplete=self.include_incomplete)
+        elif self.at is not None:
+            raise Failed("--at requires a directory or an S3 URL instead of a file", 2)
+        yield str(location), FileBackup(location)
+
+    async def _choose(
+        self, source: BackupBucket | BackupFolder, *, include_incomplete: bool
+    ) -> str:
+        entries = catalog.order(await source.read_headers(), await ownership.read_owner(source))
+        entry, skipped = catalog.select(entries, self.at, include_incomplete=include_incomplete)
+        if self.at is None and len(entries) > 1 and entry.at > now() + CLOCK_TOLERANCE:
+            raise Failed(
+                f"{entry.name} is dated in the future, so it may not be the newest backup: "
+                "check this machine's clock, or select a backup with --at",
+                2,
+            )
+        if skipped:
+            click.echo(
+                f"hexhub: using {entry.name}; newer incomplete backups skipped: {skipped}. "
+                "Add --include-incomplete to use the newest one.",
+                err=True,
+            )
+        return entry.name
+
+
+async def list_entries(options: Options, location: Path | S3Url) -> list[catalog.Entry]:
+    """The backups in a directory or bucket, oldest first."""
+    if isinstance(location, Path):
+        return catalog.list_directory(location)
+    async with _connect(options, location) as bucket:
+        return await bucket.entries()
+
+
+def _connect(options: Options, url: S3Url) -> AbstractAsyncContextManager[BackupBucket]:
+    from hexhub.node import components
+
+    # The bucket is always read from this machine with its settings, even if a hub is selected.
+    config = Options(options.data_dir, options.config_file, hub="", connects=False).config
+    return connect(components.backup_bucket_of(config, url))
+
+
+def execute(action: str, work: Coroutine[Any, Any, T]) -> T:
+    """Run `work`, and translate its errors to exit codes."""
+    try:
+        return asyncio.run(work)
+    except InvalidBackup as error:
+        raise Failed(str(error), CORRUPT) from None
+    except NotFound as error:
+        raise Failed(str(error), 3) from None
+    except (HubError, ClusterError) as error:
+        unreachable = isinstance(error, BucketUnavailable)
+        raise Failed(f"{action} failed: {error}", 6 if unreachable else 1) from None
+    except OSError as error:
+        raise Failed(f"{action} failed: {error.strerror or error}") from None

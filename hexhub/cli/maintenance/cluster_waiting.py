@@ -1,0 +1,153 @@
+"""Repeats cluster requests while objects are being copied, and prints the progress."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import replace
+from typing import Any
+
+import click
+
+from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
+from hexhub.cli.diagnostics.cluster_state import read_state
+from hexhub.cli.framework.node import Options, quote_segment
+from hexhub.formats.control_characters import for_terminal
+
+REQUEST_S = 300.0
+COPY_STALL_S = 120.0
+WAIT_MIN_S = 2
+WAIT_MAX_S = 20
+"""Each request scans all objects, so later ones wait longer. This stays below proxy timeouts."""
+PAUSE_S = 0.5
+UNGUARDED_VERSIONS = ("0.1.", "0.2.", "0.3.")
+NOT_FOUND, UNAVAILABLE = 3, 6
+
+
+def request_removal(options: Options, name: str | None, *, skip_copy: bool) -> dict[str, Any]:
+    """Remove the member `name`, or have the selected node leave."""
+    member = options.node if name is None else name
+    node = _guarded_node(options, member) if options.is_remote and member else None
+    if name is None and node is None:
+        return request_change(options, "/cluster/leave", skip_copy=skip_copy)
+    path = f"/cluster/members/{quote_segment(member or '')}/remove"
+    if node is None:
+        return request_change(options, path, skip_copy=skip_copy)
+    with closing(replace(options, node=node)) as redirected:
+        value = request_change(redirected, path, skip_copy=skip_copy)
+    return value if name is not None else {"left": value.pop("removed"), **value}
+
+
+def _guarded_node(options: Options, departing: str) -> str | None:
+    """Choose a member to run a removal, if it could otherwise reach one that does not copy objects."""
+    members = read_state(options)["members"]
+    older = {each["name"] for each in members if each["version"].startswith(UNGUARDED_VERSIONS)}
+    if not older or (options.node is not None and options.node not in older):
+        return None
+    current = (each["name"] for each in members if each["reachable"] and each["version"])
+    return next((name for name in current if name not in (*older, departing)), None)
+
+
+def request_change(options: Options, path: str, *, skip_copy: bool = False) -> dict[str, Any]:
+    """Repeat a membership change until its objects are copied and it is committed."""
+    if not options.is_remote:
+        read_state(options)  # a node that is not running is not an unknown outcome
+    query = {"skip_copy": "true"} if skip_copy else {}
+    fewest, deadline, wait_s = float("inf"), 0.0, WAIT_MIN_S
+    while True:
+        query["wait"] = str(wait_s)
+        try:
+            value: dict[str, Any] = options.request("POST", path, query=query, timeout_s=REQUEST_S)
+        except NotConnected:
+            raise
+        except KeyboardInterrupt:  # a proxy or a forwarding node does not pass on the disconnect
+            click.echo("The change may still take effect: check `hexhub cluster status`.", err=True)
+            raise
+        except ConnectionFailed as error:
+            text = f"{error}. The outcome is unknown: check `hexhub cluster status` on a member"
+            raise ConnectionFailed(text) from None
+        pending = value.get("pending_objects")
+        if not pending:
+            return value
+        if pending < fewest:
+            fewest, deadline = pending, time.monotonic() + COPY_STALL_S
+            click.echo(f"Copying objects to the voters: {pending} left", err=True)
+        elif time.monotonic() > deadline:
+            raise Failed(
+                f"nothing was changed, because {pending} objects could not be copied to the "
+                "voters: check their disk space and logs, then run this command again",
+                UNAVAILABLE,
+            )
+        query["sources"] = ",".join(value.get("sources", ()))
+        time.sleep(PAUSE_S)
+        wait_s = min(2 * wait_s, WAIT_MAX_S)
+
+
+def wait_until_safe(options: Options, timeout_s: float) -> dict[str, Any]:
+    """Return the first check that finds it safe to take a voter away. Raises Failed."""
+    deadline, wait_s, shown = time.monotonic() + timeout_s, WAIT_MIN_S, ""
+    while True:
+        left_s = max(0, int(deadline - time.monotonic()))
+        value = _check_safety(options, min(wait_s, left_s))
+        if value["safe"]:
+            if value["voters"] < 3:
+                note = "With fewer than three voters, writes fail while one is stopped."
+                click.echo(note, err=True)
+            return value
+        reason = value["waits_for"]
+        if time.monotonic() >= deadline:
+            raise Failed(f"not safe to continue after {timeout_s:.0f} s: {reason}", UNAVAILABLE)
+        if reason != shown:
+            click.echo(for_terminal(f"Waiting: {reason}"), err=True)
+        shown, wait_s = reason, min(2 * wait_s, WAIT_MAX_S)
+        time.sleep(PAUSE_S)
+
+
+def _check_safety(options: Options, wait_s: int) -> dict[str, Any]:
+    query = {"wait": str(wait_s)}
+    try:
+        return dict(options.request("GET", "/cluster/safety", query=query, timeout_s=REQUEST_S))
+    except Failed as error:
+        if error.exit_code == UNAVAILABLE:  # the node may be restarting
+            return {"safe": False, "waits_for": str(error)}
+        if error.exit_code != NOT_FOUND:
+            raise
+        reason = "--wait requires a node that runs HexHub 0.4.0 or later"
+        if not options.is_remote:
+            raise Failed(reason, UNAVAILABLE) from None
+        if options.node is not None:
+            raise
+        return {"safe": False, "waits_for": reason}  # the load balancer may choose another node
+
+
+def warn_if_not_copied(value: Mapping[str, Any]) -> None:
+    """Warn after a removal by an older node, which reports success without copying objects."""
+    if "lost" not in value:
+        click.echo(
+            "Warning: the node that ran this command is older than 0.4.0, and copied no objects. "
+            "With local storage, keep the former member's data until `hexhub storage verify` "
+            "succeeds on a remaining voter.",
+            err=True,
+        )
+
+
+def print_lost(value: Mapping[str, Any]) -> bool:
+    """List the objects that no member stores. Return whether a hosted release is among them."""
+    lost = value.get("lost", ())
+    hosted = [each for each in lost if not each["mirror"]]
+    for each in hosted:
+        click.echo(for_terminal(f"lost  {each['object']}  {each['used_by']}"), err=True)
+    if hosted:
+        click.echo(
+            f"No reachable member stores these objects ({len(hosted)}). Copy them from the "
+            "STORAGE_PATH of a former member to a voter's, or restore a backup.",
+            err=True,
+        )
+    if cached := len(lost) - len(hosted):
+        click.echo(
+            f"Cached upstream files that no reachable member stores: {cached}. The mirror "
+            "downloads them again if the upstream has them; --json lists them.",
+            err=True,
+        )
+    return bool(hosted)

@@ -1,0 +1,50 @@
+"""Commands for the notice that Hex clients display."""
+
+from __future__ import annotations
+
+import click
+
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Options, as_json, show
+
+
+@click.group("notice", cls=CommandGroup)
+def notice() -> None:
+    """Manage the notice that Hex clients display."""
+
+
+@notice.command("set")
+@click.argument("text")
+@click.option(
+    "--level",
+    type=click.Choice(["warn", "fatal"]),
+    default="warn",
+    show_default=True,
+    help="The severity that clients display.",
+)
+@as_json
+@click.pass_obj
+def set_notice(options: Options, text: str, level: str, as_json: bool) -> None:
+    """Set the notice that is sent with API responses."""
+    value = options.request("PUT", "/notice", body={"text": text, "level": level})
+    show(value, as_json, f"Notice set: {value['text']}")
+
+
+@notice.command("clear")
+@as_json
+@click.pass_obj
+def clear(options: Options, as_json: bool) -> None:
+    """Remove the notice."""
+    show(options.request("DELETE", "/notice"), as_json, "Notice cleared")
+
+
+@notice.command("show")
+@as_json
+@click.pass_obj
+def show_notice(options: Options, as_json: bool) -> None:
+    """Show the current notice."""
+    value = options.request("GET", "/notice")
+    show(value, as_json, value["text"] or "no notice is set")
+
+
+COMMANDS = (notice,)

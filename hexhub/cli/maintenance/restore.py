@@ -1,0 +1,183 @@
+"""The steps of `hexhub backup restore`: check the backup and the node, then write the data."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+
+from cluster import DataInUse
+from hexhub.backup import Header, InvalidBackup, Progress, access, read, replacement, restore
+from hexhub.cli.common import node_files
+from hexhub.cli.common.failures import Failed
+from hexhub.cli.common.local_node import LocalNode, warn
+from hexhub.cli.diagnostics.checks_local import DISK_BAD
+from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared, service_paths
+from hexhub.errors import Unavailable
+from hexhub.local.mounts import mount_point
+from hexhub.storage.backends import adapt
+
+
+@dataclass
+class Restore:
+    """One run of the command. `inputs` are the local files that its arguments name."""
+
+    node: LocalNode
+    passphrase: str | None
+    inputs: list[Path]
+    dry_run: bool
+    replace: bool
+    progress: Callable[[str], AbstractContextManager[Progress]]
+    replaced: Path | None = None
+    """The directory to which the node's previous data was moved."""
+
+    async def run(self, backup: restore.Backup) -> read.Summary:
+        """Restore the backup. Raises InvalidBackup, Failed and the errors of `restore.restore`."""
+        from hexhub.node import keyring
+
+        # Scripts for earlier releases export DATA_DIR, and may configure the service afterwards.
+        # They do not use --replace. Without a unit, the shell's settings may be a container's.
+        strict = not self.node.explicit or (self.replace and service_paths.UNIT.exists())
+        self.node.confirm_offline_change(strict=strict)
+        config = self.node.config
+        carried = read.decrypt_root_secret(backup.header, backup.secret, self.passphrase)
+        replaces_secret = self.replace and carried is not None and _has_own_secret_file(config)
+        given = None if replaces_secret else keyring.existing_root_secret(config)
+        old = carried or given
+        if old is None:
+            raise InvalidBackup(
+                "this backup has no secrets: set the SECRET_KEY_BASE of the original hub"
+            )
+        read.verify_root_secret(backup.header, old)
+        if not self.replace:
+            restore.check_empty(config.data_dir)
+        # A file's checksums come last. Blobs are verified as they arrive, which saves a download.
+        if self.dry_run or self.replace or isinstance(backup, restore.FileBackup):
+            if self.replace and not self.dry_run:
+                _require_stopped(self.node)
+            with self.progress("verified") as step:
+                checked = await backup.verify(step)
+            if self.dry_run:
+                return checked
+            if self.replace:
+                await _check_destination(config, checked)
+        folders = [config.data_dir]
+        inside = config.storage_path.resolve().is_relative_to(config.data_dir.resolve())
+        if config.storage_type != "s3" and not inside:
+            folders.append(config.storage_path)
+        with node_files.writing(self.node, *folders):
+            config.data_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
+            if self.replace:
+                self._set_aside(backup.header, keeps_secret=not replaces_secret)
+            restore.begin(config.data_dir)
+            if given is None:
+                keyring.save_root_secret(config, old)
+            return await self._write(backup, old, given or old)
+
+    def _set_aside(self, header: Header, *, keeps_secret: bool) -> None:
+        config = self.node.config
+        storage, secret = config.storage_path, config.secret_file
+        retained = [*self.inputs, *config.files, config.data_dir / SETTINGS_FILE]
+        for name in declared():
+            value = getattr(config, name)
+            if isinstance(value, Path) and config.sources[name] != DEFAULT:
+                retained.append(value)
+        if header.tables_only or mount_point(storage) != mount_point(config.data_dir):
+            retained.append(storage)
+        retained += [secret] if keeps_secret else []
+        self.replaced = replacement.set_aside(config.data_dir, retained)
+        if self.replaced is None:
+            return
+        if keeps_secret and _has_own_secret_file(config) and secret.exists():
+            shutil.copy(secret, self.replaced)  # the previous tables are useless without it
+        click.echo(f"hexhub: moved the previous data to {self.replaced}", err=True)
+
+    async def _write(self, backup: restore.Backup, old: bytes, root: bytes) -> read.Summary:
+        from hexhub.node import components, storage_ownership
+
+        config = self.node.config
+        storage = adapt(await components.open_storage(config))
+        try:
+            target = restore.Target(
+                data_dir=config.data_dir,
+                node=config.node_name,
+                storage=storage,
+                root=root,
+                shared_storage=not storage_ownership.is_private(config),
+                has_replaced_data=replacement.has_replaced_data(config.data_dir),
+            )
+            with self.progress("restored") as step:
+                return await restore.restore(backup, old, target, step)
+        finally:
+            await storage.close()
+
+
+async def _check_destination(config: Config, backup: read.Summary) -> None:
+    """Fail while the previous data is still in place, if the backup could not be written."""
+    from hexhub.node import components
+    from hexhub.storage.s3 import S3Storage
+
+    if config.storage_type != "local":
+        bucket = await S3Storage.connect(components.bucket_of(config))
+        try:
+            await bucket.check()
+        except Unavailable:
+            if not backup.header.tables_only:
+                raise
+        finally:
+            await bucket.close()
+    # Any other storage stays in place, and may already have the objects.
+    writes_everything = backup.header.tables_only or (
+        config.storage_type == "local"
+        and config.sources["storage_path"] == DEFAULT
+        and mount_point(config.storage_path) == mount_point(config.data_dir)
+    )
+    needed = backup.size if writes_everything else min(backup.size, DISK_BAD)
+    if config.data_dir.exists():
+        free = shutil.disk_usage(config.data_dir).free
+        if free < needed:
+            raise Failed(
+                f"nothing was changed: the backup needs at least {needed} bytes beside the existing "
+                f"data, but {config.data_dir} has {free} free. Free up space, or move the "
+                "existing data to another disk"
+            )
+
+
+def _has_own_secret_file(config: Config) -> bool:
+    """Whether the root secret is a generated file that no other node shares."""
+    return config.secret_key_base is None and config.secret_file.parent == config.data_dir
+
+
+def _require_stopped(node: LocalNode) -> None:
+    advice = "run `systemctl stop hexhub`" if node.service else "stop it"
+    if node.running is not None:
+        raise Failed(f"{node} is running: {advice}, then repeat this command", 5)
+    try:
+        replacement.check_stopped(node.data_dir)
+    except DataInUse as error:
+        raise Failed(f"{error}: {advice}, then repeat this command", 5) from None
+
+
+def warn_about_access(node: LocalNode, header: Header) -> list[str]:
+    """Warn about each access setting that is more open than at backup time, and list them."""
+    from hexhub.node.reloading import access_settings_of
+
+    config = node.own_config if node.service else node.config
+    if header.access is None:
+        warn(
+            f"a backup from {header.version} does not record access settings: review ANONYMOUS_READ "
+            "and REGISTRATION with `hexhub config show` before you start the node"
+        )
+        return []
+    now = access.describe(access_settings_of(config), config.oidc_required_group)
+    names = access.find_more_open(header.access, now)
+    for name in names:
+        warn(
+            f"{name} is {now[name] or 'unset'}, which allows more than {header.access[name]} at "
+            "backup time: correct it before you start the node, unless this is intended"
+        )
+    return names

@@ -1,0 +1,1 @@
+"""Commands for the mirror, its upstreams and its exports."""

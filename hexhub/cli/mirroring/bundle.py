@@ -1,0 +1,476 @@
+"""Commands that export and import the mirror cache, for air-gapped networks."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import tarfile
+import tempfile
+from collections.abc import Callable, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from datetime import datetime
+from itertools import chain, groupby
+from pathlib import Path
+from typing import Any
+
+import click
+
+from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
+from hexhub.cli.common.transfers import Upload, replacing
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.mirroring import bundle_advisories, bundle_entries, source_requests
+from hexhub.cli.mirroring.mirror import (
+    CONCURRENCY,
+    FETCH_TIMEOUT_S,
+    file_result,
+    format_size,
+    is_public_disabled,
+    label_results,
+    mirror,
+    progress,
+    report_results,
+    select_upstream,
+    upstream_query,
+)
+from hexhub.schema import PUBLIC
+
+FORMAT = 2
+"""The newest export format. An export that has only the public upstream uses format 1, which every
+release imports. Earlier releases refuse format 2 instead of ignoring its other parts."""
+MANIFEST = "hexhub-mirror.json"
+FILES = "files/"
+FILE_SIZE_MAX = 512 * 1024 * 1024  # an OTP build is about 100 MB
+MANIFEST_SIZE_MAX = 64 * 1024 * 1024
+FACTS_AT_ONCE = 50
+IN_MEMORY_MAX = 1024 * 1024
+ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "docs")
+"""Files that others are checked against come first."""
+FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
+
+
+@mirror.command("export")
+@click.argument("file", type=click.Path(dir_okay=False))
+@click.option(
+    "--upstream",
+    "upstreams",
+    multiple=True,
+    metavar="NAME",
+    help="Also export this vendor repository or hex.pm organization. Repeatable.",
+)
+@as_json
+@click.pass_obj
+def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_json: bool) -> None:
+    """Export the cache and its upstream signatures for an air-gapped hub.
+
+    Upstream files are revalidated first. The output lists those that could not be. Git repositories
+    from sources are exported as last fetched.
+    """
+    named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
+    sources, evicted = source_requests.exportable(options)
+    is_skipped = (named or sources) and is_public_disabled(options)
+    sections = {PUBLIC: {"files": []} if is_skipped else _section(options)}
+    sections |= {name: _section(options, name) for name in named}
+    # Not in the manifest, because the name may be withheld.
+    omitted = evicted + [
+        row
+        for name, each in sections.items()
+        for row in label_results(name, each.pop("omitted", []))
+    ]
+    manifest: dict[str, Any] = {"format": 1, **sections[PUBLIC]}
+    if named:
+        manifest |= {"format": FORMAT, "upstreams": {name: sections[name] for name in named}}
+    if sources:
+        manifest |= {"format": FORMAT, "sources": sources}
+    files = [(name, row) for name, section in sections.items() for row in section["files"]]
+    target = Path(file)
+    try:
+        with (
+            replacing(target, mode=0o600 if named else 0o666) as partial,
+            tarfile.open(fileobj=partial, mode="w", format=tarfile.PAX_FORMAT) as bundle,
+        ):
+            _write(bundle, MANIFEST, [json.dumps(manifest).encode()], target.parent)
+            for name, row in progress(files, len(files), "Exporting"):
+                query = upstream_query(name) | {"path": row["path"]}
+                with options.open("GET", "/mirror/bytes", query=query) as response:
+                    _write(bundle, _folder(name) + row["path"], response.chunks, target.parent)
+            for row in progress(sources, len(sources), "Exporting sources"):
+                query = {"url": row["url"], "kind": row["kind"]}
+                with options.open(
+                    "GET", "/sources/bytes", query=query, timeout_s=FETCH_TIMEOUT_S
+                ) as response:
+                    _write(bundle, row["path"], response.chunks, target.parent)
+    except OSError as error:
+        raise Failed(f"{file}: {error.strerror or error}") from None
+    stale = [
+        row for name, each in sections.items() for row in label_results(name, each.get("stale", []))
+    ]
+    rows = [*(row for _, row in files), *sources]
+    size = sum(row["size"] for row in rows)
+    text = f"Exported {len(rows)} files ({format_size(size)}) to {file}"
+    if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
+        text = f"{_describe_stale(failed)}\n{text}"
+    if unknown := len(stale) - len(failed):
+        click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
+    listed = [row | {"reason": row["why"]} for row in stale]
+    text = bundle_entries.describe_omitted(omitted) + text
+    show({"files": len(rows), "bytes": size, "stale": listed, "omitted": omitted}, as_json, text)
+
+
+def _folder(upstream: str) -> str:
+    return FILES if upstream == PUBLIC else f"upstreams/{upstream}/"
+
+
+def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[str, Any]]]:
+    """Revalidate an upstream's files, and return its part of the manifest."""
+    query = upstream_query(upstream)
+    cached = _cached_files(options, query)
+    evicted = bundle_entries.missing_entries(cached)
+    refreshed = _refresh(options, query, sorted(cached + evicted, key=_export_order))
+    obsolete = {path for path, result in refreshed.items() if result["status"] == "obsolete"}
+    obsolete -= {row["path"] for row in evicted}  # their tarballs are reported as omitted
+    rows = [row for row in _cached_files(options, query) if not _is_obsolete(row, obsolete)]
+    rows, omitted = bundle_entries.omit_unverifiable(rows)
+    stale = [
+        {"path": row["path"], "checked_at": row["checked_at"], "why": result["why"]}
+        for row in rows
+        if (result := refreshed.get(row["path"]))
+        and result["status"] != "obsolete"
+        and result["why"]
+    ]
+    _backdate_lists(rows, refreshed)
+    removed, facts = (_records(options, query, each) for each in ("removed", "facts"))
+    facts = [row for row in facts if row["flags"] or row["listing"]]
+    section = {"files": rows, "stale": stale, "removed": removed, "facts": facts}
+    return section | {
+        "omitted": omitted,
+        "advisories": bundle_advisories.export_records(options, query),
+    }
+
+
+def _cached_files(options: Options, query: Mapping[str, str]) -> list[dict[str, Any]]:
+    rows = options.request("GET", "/mirror/kept", query=query)
+    return sorted((row for row in rows if _kind(row) in ORDER), key=_export_order)
+
+
+def _is_obsolete(row: Mapping[str, Any], obsolete: set[str]) -> bool:
+    """A tarball follows its registry entry, unless its row records a removal for older hubs."""
+    path = row["path"]
+    if _kind(row) == "tarballs" and not row.get("removed_at"):
+        path = "packages/" + path.removeprefix("tarballs/").partition("-")[0]
+    return path in obsolete
+
+
+def _refresh(
+    options: Options, query: Mapping[str, str], rows: list[dict[str, Any]]
+) -> dict[str, dict[str, str]]:
+    """Revalidate the files that can change, and return the results by path."""
+
+    def refresh(row: dict[str, Any]) -> Any:
+        body = {"path": row["path"]}
+        try:
+            return options.request(
+                "POST", "/mirror/refresh", query=query, body=body, timeout_s=FETCH_TIMEOUT_S
+            )
+        except Failed as error:
+            if not is_unknown_route(error):
+                raise
+            return file_result(row["path"], "stale", FRESHNESS_UNKNOWN)
+
+    rows = [row for row in rows if _kind(row) != "tarballs"]
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        # Lists precede the files that they describe, so they are never the newer evidence.
+        groups = groupby(rows, key=lambda row: _export_order(row)[:3])
+        results = chain.from_iterable(pool.map(refresh, list(group)) for _, group in groups)
+        return {each["path"]: each for each in progress(results, len(rows), "Revalidating")}
+
+
+def _backdate_lists(rows: list[dict[str, Any]], refreshed: Mapping[str, Mapping[str, str]]) -> None:
+    """Date the lists no later than the registry entries that were just revalidated.
+
+    Polling can revalidate the lists during an export. They may lag behind an entry, and an import
+    takes a release that newer lists lack for a removal.
+    """
+    times = [
+        row["checked_at"]
+        for row in rows
+        if _kind(row) == "packages" and refreshed.get(row["path"], {}).get("status") != "stale"
+    ]
+    for row in rows:
+        if row["path"] in ("names", "versions"):
+            row["checked_at"] = min([row["checked_at"], *times], key=datetime.fromisoformat)
+
+
+def _records(options: Options, query: Mapping[str, str], kind: str) -> Any:
+    try:
+        return options.request("GET", f"/mirror/{kind}", query=query)
+    except Failed as error:
+        if not is_unknown_route(error):
+            raise
+        return []  # an earlier release; an import also reads the marks of its retained tarballs
+
+
+def _describe_stale(stale: list[dict[str, Any]]) -> str:
+    rows = [(row["path"], row["checked_at"][:16], row["why"]) for row in stale]
+    table = format_table(rows, ("STALE FILE", "LAST VALIDATED", "REASON"))
+    return f"{table}\n\n{len(stale)} files may lack recent advisories, retirements and removals"
+
+
+def _kind(row: Mapping[str, Any]) -> str:
+    return str(row["path"]).partition("/")[0]
+
+
+def _export_order(row: Mapping[str, Any]) -> tuple[int, bool, int, str]:
+    """Sort key for an export. Build indexes precede the builds that they list."""
+    path = str(row["path"])
+    kind = path.partition("/")[0]
+    place = ORDER.index(kind) if kind in ORDER else len(ORDER)
+    listed = kind == "builds" and not path.endswith("/builds.txt")
+    return place, listed, path.count("/"), path
+
+
+def _write(bundle: tarfile.TarFile, name: str, chunks: Iterable[bytes], folder: Path) -> None:
+    # A tar header needs the size first, and a registry file may have changed since it was listed.
+    with tempfile.SpooledTemporaryFile(IN_MEMORY_MAX, dir=str(folder)) as spooled:
+        for chunk in chunks:
+            spooled.write(chunk)
+        entry = tarfile.TarInfo(name)
+        entry.size = spooled.tell()
+        spooled.seek(0)
+        bundle.addfile(entry, spooled)
+
+
+@mirror.command("import")
+@click.argument("file", type=click.Path(exists=True, dir_okay=False))
+@as_json
+@click.pass_obj
+def mirror_import(options: Options, file: str, as_json: bool) -> None:
+    """Import a mirror export from another hub.
+
+    Each file is verified like a download from the upstream. A cached file that was validated more
+    recently is retained, and upstream removals are applied.
+    """
+    results = []
+    try:
+        with open_tar(file) as bundle:
+            # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
+            entries = {entry.name.removeprefix("./"): entry for entry in bundle}
+            sections, sources = _read_manifest(
+                _open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX)
+            )
+
+            def read(name: str) -> Upload | str:
+                """Return a member, or the reason why it cannot be imported."""
+                if name in entries and entries[name].size > FILE_SIZE_MAX:
+                    return f"it exceeds the limit of {FILE_SIZE_MAX >> 20} MiB"
+                data = _open_member(bundle, entries.get(name), FILE_SIZE_MAX)
+                return "missing from the export" if data is None else data
+
+            for name, section in sections.items():
+                results += label_results(name, _import_section(options, name, section, read))
+            for row in progress(sources, len(sources), "Importing sources"):
+                results.append(_import_source(options, row, read(row["path"])))
+    except READ_ERRORS as error:
+        raise Failed(f"{file}: not a mirror export: {error}", 2) from None
+    if stale := sum(section.stale for section in sections.values()):
+        click.echo(
+            f"hexhub: {stale} files were stale when they were exported, and may lack "
+            "recent advisories, retirements and removals",
+            err=True,
+        )
+    report_results(results, as_json)
+
+
+def _import_section(
+    options: Options, upstream: str, section: Section, read: Callable[[str], Upload | str]
+) -> list[dict[str, Any]]:
+    try:
+        query = select_upstream(options, upstream)
+    except Failed as error:
+        if error.aborts_batch:
+            raise
+        # The export cannot supply the public key, or it would verify itself.
+        return [file_result("*", "failed", f"{error}: add it first with `hexhub upstream add`")]
+    # Retained tarballs are not imported: no signed file has their checksums.
+    rows = [row for row in section.files if not row.get("removed_at")]
+    results, superseded = [], set[str]()
+    for row in progress(rows, len(rows), "Importing"):
+        data, subject = read(_folder(upstream) + row["path"]), _checksum_subject(row["path"])
+        results.append(_import_file(options, query, row, data, subject in superseded))
+        if results[-1]["status"] in ("superseded", "removed"):
+            superseded |= _subjects_listed_in(row["path"])
+    results += _import_facts(options, query, section.facts)
+    results += bundle_advisories.import_records(options, query, section.advisories)
+    return results + [_import_removal(options, query, *each) for each in section.removals]
+
+
+def _import_source(options: Options, row: dict[str, Any], data: Upload | str) -> dict[str, Any]:
+    if isinstance(data, str):
+        return file_result(row["url"], "failed", data)
+    return _result_of(row["url"], lambda: source_requests.import_content(options, row, data))
+
+
+def _checksum_subject(path: str) -> str:
+    """Name the group of files whose checksums are in the same list as this file's."""
+    if path.startswith("tarballs/"):
+        return path.partition("-")[0]
+    if path.startswith("builds/") and not path.endswith("/builds.txt"):
+        return path.rpartition("/")[0]
+    return "installs" if path.startswith("installs/") and path.count("/") > 1 else ""
+
+
+def _subjects_listed_in(path: str) -> set[str]:
+    """Return the `_checksum_subject` that a file has the checksums of, if any."""
+    if path.startswith("packages/"):
+        return {path.replace("packages/", "tarballs/", 1)}
+    return {path.rpartition("/")[0]} if path.endswith(("/builds.txt", ".csv")) else set()
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """An upstream's files in import order, removals (name, version, time), facts and stale count."""
+
+    files: list[dict[str, Any]]
+    removals: list[tuple[str, str, str]]
+    facts: list[Any]
+    stale: int
+    advisories: object = None
+
+
+def _read_manifest(data: Upload | None) -> tuple[dict[str, Section], list[dict[str, Any]]]:
+    """Return the section of each upstream, and the content of the allowed sources."""
+    try:
+        manifest = json.loads(b"".join(data or ()))
+        if (number := manifest["format"]) not in range(1, FORMAT + 1):
+            problem = f"unsupported export format {number} (supported: {FORMAT}); upgrade HexHub"
+            raise Failed(problem, 2)
+        sections = {**manifest.get("upstreams", {}), PUBLIC: manifest}
+        sources = [
+            row | {key: str(row[key]) for key in ("path", "url", "fetched_at")}
+            for row in manifest.get("sources", ())
+        ]
+        return {name: _read_section(each) for name, each in sections.items()}, sources
+    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+        raise Failed("not a mirror export: the manifest is missing or invalid", 2) from None
+
+
+def _read_section(section: Any) -> Section:
+    rows = section["files"]
+    if not all(isinstance(row["path"], str) and row["fetched_at"] for row in rows):
+        raise Failed("not a mirror export: a manifest entry is incomplete", 2)
+    # Before 0.4.0, only retained tarballs recorded a removal.
+    removals = {
+        tuple(row["path"].removeprefix("tarballs/").removesuffix(".tar").partition("-")[::2]): at
+        for row in rows
+        if (at := row.get("removed_at"))
+    }
+    removals |= {(row["name"], row["version"]): row["at"] for row in section.get("removed", ())}
+    removed = [(name, version, at) for (name, version), at in removals.items()]
+    return Section(
+        sorted(rows, key=_export_order),
+        removed,
+        list(section.get("facts", ())),
+        len(section.get("stale", ())),
+        section.get("advisories"),
+    )
+
+
+def _open_member(
+    bundle: tarfile.TarFile, entry: tarfile.TarInfo | None, size_max: int
+) -> Upload | None:
+    """The content of an entry; None when it is missing, not a regular file, or too big."""
+    if entry is None or not entry.isreg() or entry.size > size_max:
+        return None
+    file = bundle.extractfile(entry)
+    return Upload(file, entry.size) if file is not None else None
+
+
+def _import_file(
+    options: Options,
+    upstream: Mapping[str, str],
+    row: dict[str, Any],
+    data: Upload | str,
+    superseded: bool,
+) -> dict[str, Any]:
+    path = row["path"]
+    if isinstance(data, str):
+        return file_result(path, "failed", data)
+    query = {**upstream, "path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
+    if path == "versions":
+        query["since"] = str(row["fetched_at"])
+    if isinstance(row.get("etag"), str):
+        query["etag"] = row["etag"]
+    if superseded:
+        # The hub accepts a mismatch with its newer checksums, so it would not report the damage.
+        if _is_damaged(row, data):
+            return file_result(path, "failed", "it is damaged: transfer the export again")
+        query["superseded"] = "true"
+
+    def upload() -> Any:
+        # The hub compares new lists with every cached package before it responds.
+        headers = {"Content-Length": str(len(data))}
+        with options.open(
+            "POST",
+            "/mirror/bring",
+            query=query,
+            content=data,
+            headers=headers,
+            timeout_s=FETCH_TIMEOUT_S,
+        ) as response:
+            return response.json()
+
+    return _result_of(path, upload)
+
+
+def _is_damaged(row: Mapping[str, Any], data: Upload) -> bool:
+    digest = hashlib.sha256()
+    for chunk in data:
+        digest.update(chunk)
+    return row.get("sha256") not in (None, digest.hexdigest())
+
+
+def _import_facts(
+    options: Options, query: Mapping[str, str], facts: list[Any]
+) -> list[dict[str, Any]]:
+    """Return a result only for a failure. An earlier release uses the signed files alone."""
+    for start in range(0, len(facts), FACTS_AT_ONCE):
+        body = {"facts": facts[start : start + FACTS_AT_ONCE]}
+        try:
+            options.request("POST", "/mirror/facts", query=query, body=body)
+        except Failed as error:
+            if is_unknown_route(error):
+                return [file_result("facts", "skipped", f"to apply them, {UPGRADE_ADVICE}")]
+            if error.aborts_batch:
+                raise
+            return [file_result("facts", "failed", str(error))]
+    return []
+
+
+def _import_removal(
+    options: Options, query: Mapping[str, str], name: str, version: str, at: str
+) -> dict[str, Any]:
+    body = {"name": name, "version": version, "at": at}
+
+    def record() -> Any:
+        try:
+            return options.request("POST", "/mirror/removed", query=query, body=body)
+        except Failed as error:
+            if not is_unknown_route(error):
+                raise
+            raise Failed(f"removed upstream; to apply this, {UPGRADE_ADVICE}") from None
+
+    return _result_of(f"tarballs/{name}-{version}.tar", record)
+
+
+def _result_of(path: str, send: Callable[[], Any]) -> dict[str, Any]:
+    try:
+        found: dict[str, Any] = send()
+    except Failed as error:
+        if error.aborts_batch:
+            raise
+        return file_result(path, "failed", str(error))
+    return found
+
+
+COMMANDS = (mirror,)

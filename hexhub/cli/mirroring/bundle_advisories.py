@@ -1,0 +1,55 @@
+"""The imported advisories in a mirror export. Releases before 0.5.0 ignore this manifest key."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+import click
+
+from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.framework.node import Failed, Options
+from hexhub.cli.mirroring.mirror import file_result
+from hexhub.errors import Malformed
+from hexhub.formats import osv
+
+KEY = "advisories"
+ROUTE = "/mirror/advisories"
+
+
+def export_records(options: Options, query: Mapping[str, str]) -> Any:
+    """Return an upstream's OSV records. Raises Failed."""
+    try:
+        return options.request("GET", ROUTE, query=query)[KEY]
+    except Failed as error:
+        if not is_unknown_route(error):
+            raise
+    if options.request("GET", "/advisories"):
+        click.echo(f"hexhub: imported advisories were not exported; {UPGRADE_ADVICE}", err=True)
+    return []
+
+
+def import_records(
+    options: Options, query: Mapping[str, str], records: object
+) -> list[dict[str, Any]]:
+    """Import an upstream's OSV records, and return one result if there are any."""
+    if not records:
+        return []
+    changed, problems = 0, list[str]()
+    try:
+        for batch in osv.read_export(json.dumps(records).encode(), problems):
+            body = {KEY: [value for value, _ in batch]}
+            changed += len(options.request("POST", ROUTE, query=query, body=body)["changed"])
+    except Malformed as error:
+        return [file_result(KEY, "failed", str(error))]
+    except Failed as error:
+        if is_unknown_route(error):
+            return [file_result(KEY, "skipped", f"to apply them, {UPGRADE_ADVICE}")]
+        if error.aborts_batch:
+            raise
+        return [file_result(KEY, "failed", str(error))]
+    # Other problems are those of the original record, such as an entry without versions.
+    if skipped := [each for each in problems if " skipped: " in each]:
+        return [file_result(KEY, "failed", skipped[0])]
+    return [file_result(KEY, "fetched" if changed else "had", "")]

@@ -1,0 +1,531 @@
+"""Commands that prefetch, list, verify and evict files in the mirror cache."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import click
+
+from hexhub.cli.common import node_files
+from hexhub.cli.common.failures import UPGRADE_ADVICE, AccessDenied, is_unknown_route
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.mirroring import source_requests, upstream as named_upstreams
+from hexhub.cli.security.rules import LockFile, identify_releases, read_lock
+from hexhub.config import Config
+from hexhub.errors import Malformed
+from hexhub.formats.build_downloads import PLATFORMS
+from hexhub.formats.lockfile import LockedRelease
+from hexhub.formats.rule_names import display_name
+from hexhub.schema import PUBLIC
+
+CONCURRENCY = 8
+FETCH_TIMEOUT_S = 900.0
+"""Outlasts the hub's own timeouts and retries for a download."""
+STATUS_LABELS = {"had": "already cached"}
+CIRCUIT_STATES = {
+    "closed": "in use (circuit closed)",
+    "open": "requests paused after failures (circuit open)",
+}
+
+
+upstream_option = click.option(
+    "--upstream",
+    metavar="NAME",
+    help="A vendor repository or hex.pm organization.",
+    show_default="the public upstream",
+)
+
+
+def select_upstream(options: Options, name: str | None) -> dict[str, str]:
+    """Return the query that selects an upstream. Raises Failed if the hub does not have it."""
+    if name in (None, PUBLIC):
+        return {}
+    return {"upstream": named_upstreams.find(options, str(name))["name"]}
+
+
+def is_public_disabled(options: Options) -> bool:
+    """Whether the public mirror is disabled. Other upstreams work without it."""
+    with options.open("GET", "/mirror/kept", query={"per_page": "1"}, check=False) as response:
+        return response.status == 422
+
+
+@click.group("mirror", cls=CommandGroup)
+def mirror() -> None:
+    """Manage the cache of upstream packages."""
+
+
+@mirror.command("add")
+@click.argument("packages", nargs=-1, metavar="[NAME[@REQUIREMENT]]...")
+@click.option(
+    "--lock",
+    "locks",
+    multiple=True,
+    type=click.Path(exists=True, dir_okay=False),
+    help="A mix.lock, rebar.lock or manifest.toml. Repeatable.",
+)
+@click.option("--with-docs", is_flag=True, help="Fetch documentation too.")
+@click.option("--upstream", metavar="NAME", help="Fetch only from this vendor repository.")
+@click.option(
+    "--platform",
+    "platforms",
+    multiple=True,
+    type=click.Choice(list(PLATFORMS)),
+    default=["linux-x64"],
+    show_default=True,
+    help="Fetch NIFs and tools for this platform from the allowed sources. Repeatable.",
+)
+@click.option(
+    "--tool",
+    "tools",
+    multiple=True,
+    metavar="TOOL@VERSION",
+    help="Fetch this version of a tool instead of the one in config/config.exs. Repeatable.",
+)
+@as_json
+@click.pass_obj
+def mirror_add(
+    options: Options,
+    packages: tuple[str, ...],
+    locks: tuple[str, ...],
+    with_docs: bool,
+    upstream: str | None,
+    platforms: tuple[str, ...],
+    tools: tuple[str, ...],
+    as_json: bool,
+) -> None:
+    """Prefetch packages with their dependencies, or the releases in lock files.
+
+    On a hub with allowed sources, this includes Git dependencies, NIFs and tools. Downloads that
+    would still go to other hosts are listed as external.
+    """
+    if not packages and not locks and not tools:
+        raise Failed("specify a package name or --lock", 2)
+    if tools and upstream:
+        raise Failed("tools come from allowed sources: use --tool without --upstream", 2)
+    versions = source_requests.parse_tools(tools)
+    with_sources = upstream is None and (bool(tools) or source_requests.has_sources(options))
+    selected = select_upstream(options, upstream).get("upstream", PUBLIC)
+    named = [row["name"] for row in named_upstreams.list_all(options)] if locks else []
+    parsed = [read_lock(path) for path in dict.fromkeys(locks)]
+    wanted, results = _locked_releases(
+        options, parsed, named, [selected] if upstream else [PUBLIC, *named]
+    )
+    used = dict.fromkeys((selected, *(each.repository for each in wanted)))
+    if (len(used) > 1 or with_sources) and not packages and is_public_disabled(options):
+        del used[PUBLIC]
+        wanted, results = _locked_releases(options, parsed, named, list(used))
+    if not with_sources:
+        external = (each for file in parsed for each in file.lock.other)
+        results += [file_result(each, "skipped", "it is not a Hex package") for each in external]
+    for name in used:
+        query = upstream_query(name)
+        lists = options.request("POST", "/mirror/lists", query=query, timeout_s=FETCH_TIMEOUT_S)
+        results += label_results(name, lists)
+    for package in packages:
+        try:
+            wanted += _resolve(options, selected, package)
+        except Failed as error:
+            if error.aborts_batch:
+                raise
+            why = f"use --lock, or {UPGRADE_ADVICE}" if is_unknown_route(error) else str(error)
+            results.append(file_result(package, "failed", why))
+    distinct: dict[tuple[str, str, str], LockedRelease] = {}
+    for each in wanted:
+        distinct.setdefault((each.repository, each.name, each.version), each)
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        fetched = pool.map(lambda each: _fetch(options, each, with_docs), distinct.values())
+        for found in progress(fetched, len(distinct), "Fetching"):
+            seen = {row["path"] for row in results}  # releases share registry entries
+            results += [row for row in found if row["path"] not in seen]
+    if with_sources:
+        found = _fetch_from_sources(options, parsed, distinct.values(), versions, platforms)
+        for file in parsed:
+            found += source_requests.project_downloads(*file)
+        results += _fetch_plugins(options, found, platforms, {row["path"] for row in results})
+    report_results(results, as_json)
+
+
+def _fetch_from_sources(
+    options: Options,
+    locks: Iterable[LockFile],
+    releases: Iterable[LockedRelease],
+    tools: dict[str, list[str]],
+    platforms: Iterable[str],
+) -> list[dict[str, Any]]:
+    wanted: list[Mapping[str, Any]] = [
+        *({"tool": tool, "version": each} for tool in tools for each in tools[tool]),
+    ]
+    for each in releases:
+        prefix = "" if each.repository == PUBLIC else f"{each.repository}:"
+        wanted.append({"package": prefix + each.name, "version": each.version})
+    for file in locks:
+        wanted += source_requests.downloads_of(file.path, file.lock, tools)
+        if file.lock.kind == "rebar.lock":  # it names no repositories
+            wanted += source_requests.private_packages(identify_releases(options, file))
+    distinct = {tuple(each.items()): each for each in wanted}.values()
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        found = pool.map(lambda each: source_requests.prefetch(options, each, platforms), distinct)
+        return [row for rows in progress(found, len(distinct), "Fetching sources") for row in rows]
+
+
+def _fetch_plugins(
+    options: Options, rows: list[dict[str, Any]], platforms: Iterable[str], seen: set[str]
+) -> Iterator[dict[str, Any]]:
+    """Replace the row of each rebar3 plugin on Hex with the results for its files.
+
+    No lock file requires a version, so a plugin that cannot be cached remains external.
+    """
+    pending, plugins = deque(rows), set[str]()
+    while pending:
+        row = pending.popleft()
+        if not (plugin := row.pop("plugin", "")):
+            yield row
+            continue
+        if plugin in plugins:
+            continue
+        plugins.add(plugin)
+        try:
+            releases = _resolve(options, PUBLIC, plugin)
+            files = [file for each in releases for file in _fetch(options, each, docs=False)]
+            pending += map(_as_optional, _fetch_from_sources(options, (), releases, {}, platforms))
+        except AccessDenied:
+            raise
+        except Failed as error:
+            why = f"this rebar3 plugin cannot be cached from the public upstream: {error}"
+            yield file_result(row["path"], "external", why)
+            continue
+        yield from (_as_optional(file) for file in files if file["path"] not in seen)
+        seen.update(file["path"] for file in files)
+
+
+def _as_optional(row: dict[str, Any]) -> dict[str, Any]:
+    return (
+        row | {"status": "external"} if row["status"] in ("failed", "missing", "refused") else row
+    )
+
+
+def upstream_query(upstream: str) -> dict[str, str]:
+    """Return the query that selects an upstream that is known to exist."""
+    return {} if upstream == PUBLIC else {"upstream": upstream}
+
+
+def label_results(upstream: str, results: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Prefix the paths of a named upstream, as its URL on the hub does."""
+    prefix = "" if upstream == PUBLIC else f"upstreams/{upstream}/"
+    return [row | {"path": prefix + row["path"]} for row in results]
+
+
+def _resolve(options: Options, upstream: str, package: str) -> list[LockedRelease]:
+    name, _, requirement = package.partition("@")
+    body = {"name": name, "requirement": requirement or None}
+    resolved = options.request(
+        "POST",
+        "/mirror/resolve",
+        query=upstream_query(upstream),
+        body=body,
+        timeout_s=FETCH_TIMEOUT_S,
+    )
+    versions = sorted((each["name"], each["version"]) for each in resolved)
+    return [LockedRelease(*each, upstream) for each in versions]
+
+
+def _fetch(options: Options, each: LockedRelease, docs: bool) -> list[dict[str, Any]]:
+    body = {"name": each.name, "version": each.version, "checksum": each.checksum, "docs": docs}
+    query = upstream_query(each.repository)
+    try:
+        found = options.request(
+            "POST", "/mirror/fetch", query=query, body=body, timeout_s=FETCH_TIMEOUT_S
+        )
+    except Failed as error:
+        if error.aborts_batch:
+            raise
+        found = [file_result(f"tarballs/{each.name}-{each.version}.tar", "failed", str(error))]
+    return label_results(each.repository, found)
+
+
+def _locked_releases(
+    options: Options, locks: Iterable[LockFile], named: list[str], served: list[str]
+) -> tuple[list[LockedRelease], list[dict[str, Any]]]:
+    """Return the releases to fetch, and the entries that the mirrors cannot serve."""
+    wanted, skipped = [], []
+    for file in locks:
+        lock, inferred = file.lock, {}
+        if named and lock.kind == "rebar.lock":  # it names no repositories
+            identified = identify_releases(options, file)
+            inferred = {each.name: each.repository for each in identified}
+        for each in lock.releases:
+            name = inferred.get(each.name, each.organization)
+            repository = name if name in named else each.repository
+            if repository in served:
+                wanted.append(replace(each, repository=repository))
+            else:
+                why = f"it belongs to the repository {repository}"
+                skipped.append(file_result(f"{each.name} {each.version}", "skipped", why))
+    return wanted, skipped
+
+
+def file_result(path: str, status: str, why: str = "") -> dict[str, Any]:
+    """Build one file's row for `report_results`."""
+    return {"path": path, "status": status, "reason": why, "why": why}
+
+
+def progress(items: Iterable[Any], length: int, label: str) -> Iterator[Any]:
+    """Yield the items, showing a progress bar on a terminal."""
+    if not sys.stderr.isatty():
+        yield from items
+        return
+    with click.progressbar(items, length=length, label=label, file=sys.stderr) as bar:
+        yield from bar
+
+
+def report_results(results: list[dict[str, Any]], as_json: bool) -> None:
+    """Print the result for each file. Raises Failed unless all of them are cached."""
+    counts = Counter(row["status"] for row in results)
+    problems = [row for row in results if row["status"] not in ("had", "fetched")]
+    lines = [(row["path"], row["status"], row["why"]) for row in problems]
+    sums = ", ".join(f"{counts[each]} {STATUS_LABELS.get(each, each)}" for each in sorted(counts))
+    text = f"{len(results)} files requested: {sums or 'nothing'}"
+    if lines:
+        text = format_table(lines, ("FILE", "RESULT", "REASON")) + "\n\n" + text
+    value = {"requested": len(results), "wanted": len(results), **counts, "files": results}
+    show(value, as_json, text)
+    if counts["failed"] or counts["missing"]:
+        raise Failed(f"{counts['failed'] + counts['missing']} files are not cached", 1)
+    if counts["refused"]:
+        raise Failed(f"{counts['refused']} files are blocked by rules", 5)
+
+
+@mirror.command("key")
+@click.argument("fingerprint", required=False, metavar="[SHA256:…]")
+@click.option(
+    "--output",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="The file to write the key to.",
+    show_default="DATA_DIR/upstream.pem",
+)
+@as_json
+@click.pass_obj
+def mirror_key(
+    options: Options, fingerprint: str | None, output: Path | None, as_json: bool
+) -> None:
+    """Download and verify the upstream's public key.
+
+    Get the fingerprint from the upstream's operator (HexHub shows it at /setup). Without a
+    fingerprint, the command prints the upstream's and saves nothing.
+    """
+    config = options.config
+    seen, pem = asyncio.run(_upstream_key(config, fingerprint))
+    if fingerprint is None:
+        text = (
+            f"{config.upstream_repo_url} serves the key {seen}\nConfirm the fingerprint with its "
+            f"operator, then run: hexhub mirror key {seen}"
+        )
+        show({"fingerprint": seen, "file": None}, as_json, text)
+        return
+    file = output or config.data_dir / "upstream.pem"
+    try:
+        with nullcontext() if output else node_files.writing(options.local, config.data_dir):
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_bytes(pem)
+    except OSError as error:
+        raise Failed(f"{file} cannot be written: {error.strerror}") from None
+    text = f"set UPSTREAM_PUBLIC_KEY_FILE={file} and restart the node"
+    show({"fingerprint": seen, "file": str(file)}, as_json, text)
+
+
+async def _upstream_key(config: Config, fingerprint: str | None) -> tuple[str, bytes]:
+    """The fingerprint and PEM of the key that the upstream offers. Raises Failed."""
+    from hexhub.cli.imports.source_client import SourceLocation, SourceUnavailable, connect_source
+    from hexhub.formats import signing_key
+
+    secret = config.upstream_auth_key
+    place = SourceLocation(
+        registry_url=config.upstream_repo_url,
+        api_url=config.upstream_api_url,
+        repository=PUBLIC,
+        organization=None,
+        key=secret.reveal() if secret else None,
+    )
+    async with connect_source(place, config.upstream_ca_file) as source:
+        try:
+            seen = await source.trust(None, fingerprint)
+        except Malformed as error:
+            raise Failed(f"{place.registry_url}: {error}", 7) from None
+        except SourceUnavailable as error:
+            raise Failed(str(error), 1) from None
+        assert source.key is not None
+        return seen, signing_key.public_key_pem(source.key)
+
+
+@mirror.command("list")
+@upstream_option
+@as_json
+@click.pass_obj
+def mirror_list(options: Options, upstream: str | None, as_json: bool) -> None:
+    """List the packages that have cached files."""
+    value = options.request("GET", "/mirror/kept", query=select_upstream(options, upstream))
+    packages: dict[str, list[dict[str, Any]]] = {}
+    for row in value:
+        kind, _, rest = row["path"].partition("/")
+        if kind in ("packages", "tarballs", "docs"):
+            packages.setdefault(rest.partition("-")[0], []).append(row)
+    rows = [
+        (
+            name,
+            str(sum(row["path"].startswith("tarballs/") for row in files)),
+            str(sum(row["path"].startswith("docs/") for row in files)),
+            format_size(sum(row["size"] for row in files)),
+            max(row["used_at"] for row in files)[:16],
+        )
+        for name, files in sorted(packages.items())
+    ]
+    text = format_table(rows, ("PACKAGE", "TARBALLS", "DOCS", "SIZE", "LAST USED"))
+    show(value, as_json, text)
+
+
+@mirror.command("show")
+@click.argument("package")
+@upstream_option
+@as_json
+@click.pass_obj
+def mirror_show(options: Options, package: str, upstream: str | None, as_json: bool) -> None:
+    """List the cached files of a package."""
+    query = select_upstream(options, upstream) | {"package": package}
+    value = options.request("GET", "/mirror/kept", query=query)
+    if not value:
+        raise Failed(f"{package} has no cached files", 3)
+    rows = [
+        (
+            row["path"],
+            format_size(row["size"]),
+            row["fetched_at"][:16],
+            row["used_at"][:16],
+            (row.get("removed_at") or "")[:16],
+        )
+        for row in value
+    ]
+    heads = ("FILE", "SIZE", "FETCHED", "LAST USED", "REMOVED UPSTREAM")
+    show(value, as_json, format_table(rows, heads))
+
+
+@mirror.command("stats")
+@upstream_option
+@as_json
+@click.pass_obj
+def mirror_stats(options: Options, upstream: str | None, as_json: bool) -> None:
+    """Show the cache size, request counts and upstream status."""
+    value = options.request("GET", "/mirror/stats", query=select_upstream(options, upstream))
+    status = value["upstream"]
+    rows = [
+        (kind, str(sums["files"]), format_size(sums["bytes"]))
+        for kind, sums in value["kept"].items()
+    ]
+    state = CIRCUIT_STATES.get(status["circuit"], f"circuit {status['circuit']}")
+    if status["offline"]:
+        state = "offline mode"
+    if status.get("key_unknown"):
+        state = "public key not configured (hexhub mirror key)"
+    lines = [
+        format_table(rows, ("KIND", "FILES", "SIZE")),
+        "",
+        f"upstream  {status['url']}, {state}"
+        + (f", last error: {status['last_error']}" if status["last_error"] else ""),
+        f"requests  {_sums(status['requests'])}",
+        f"responses {_sums(value['answers'])}",
+        f"refused   {_sums(value['refused'])}",
+        f"removed   {value.get('removed_upstream', 0)} cached releases no longer exist upstream",
+    ]
+    show(value, as_json, "\n".join(lines))
+
+
+def _sums(counts: dict[str, int]) -> str:
+    return (
+        ", ".join(f"{count} {display_name(name)}" for name, count in sorted(counts.items()))
+        or "none"
+    )
+
+
+def format_size(size: float) -> str:
+    """Format a byte count in decimal units, such as `1.5 MB`."""
+    for unit in ("B", "kB", "MB", "GB"):
+        if size < 1000 or unit == "GB":
+            break
+        size /= 1000
+    return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
+
+
+@mirror.command("verify")
+@upstream_option
+@as_json
+@click.pass_obj
+def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None:
+    """Verify the checksum of every cached file.
+
+    Exit code 1: some files are damaged.
+    """
+    query = select_upstream(options, upstream)
+    rows = options.request("GET", "/mirror/kept", query=query)
+
+    def check(row: dict[str, Any]) -> Any:
+        body = {"path": row["path"]}
+        return options.request("POST", "/mirror/verify", query=query, body=body, timeout_s=120)
+
+    results = list(progress(map(check, rows), len(rows), "Verifying"))
+    bad = [row for row in results if row["status"] != "good"]
+    text = f"{len(results)} files, {len(bad)} damaged"
+    if bad:
+        lines = [(row["path"], row["why"]) for row in bad]
+        text = format_table(lines, ("FILE", "REASON")) + "\n\n" + text
+    show(results, as_json, text)
+    if bad:
+        raise Failed("evict the damaged files; they will be fetched again on demand", 1)
+
+
+@mirror.command("evict")
+@click.argument("package", required=False)
+@click.option("--path", help="One file, as `mirror show` lists it.")
+@click.option(
+    "--quota",
+    type=click.IntRange(min=0),
+    metavar="BYTES",
+    help="Evict the least recently used files until the cache fits this size.",
+)
+@click.option("--dry-run", is_flag=True, help="Only show what would be evicted.")
+@upstream_option
+@as_json
+@click.pass_obj
+def mirror_evict(
+    options: Options,
+    package: str | None,
+    path: str | None,
+    quota: int | None,
+    dry_run: bool,
+    upstream: str | None,
+    as_json: bool,
+) -> None:
+    """Evict a package, one file or the least recently used files.
+
+    Packages published to this hub are not affected.
+    """
+    if sum(each is not None for each in (package, path, quota)) != 1:
+        raise Failed("specify exactly one of PACKAGE, --path and --quota", 2)
+    body = {"package": package, "path": path, "quota": quota, "dry_run": dry_run}
+    query = select_upstream(options, upstream)
+    value = options.request("POST", "/mirror/evict", query=query, body=body)
+    rows = [(row["path"], format_size(row["size"]), row["used_at"][:16]) for row in value]
+    size = format_size(sum(row["size"] for row in value))
+    verb = "would be evicted" if dry_run else "evicted"
+    show(
+        value,
+        as_json,
+        format_table(rows, ("FILE", "SIZE", "LAST USED")) + f"\n\n{len(rows)} files, {size} {verb}",
+    )

@@ -1,0 +1,173 @@
+"""Commands for hosted packages, upstream name conflicts and name reservations."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import click
+
+from hexhub.cli.framework.follow_ups import with_hub
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+
+STATES = {
+    "hosted": "hosted",
+    "withheld": "deleted; the upstream package is withheld",
+    "served": "deleted; the upstream package is served",
+}
+SERVED = {"own": "this hub's", "upstream": "the upstream"}
+SERVE_AGAIN = "hexhub package allow hexpm/NAME --wins upstream"
+
+
+@click.group("package", cls=CommandGroup)
+def package() -> None:
+    """Manage packages, approvals and reserved names."""
+
+
+def _split(name: str) -> tuple[str, str]:
+    repository, slash, package_name = name.partition("/")
+    if not slash:
+        raise Failed("include the repository: hexpm/NAME or ORGANIZATION/NAME", 2)
+    return repository, package_name
+
+
+@package.command("allow")
+@click.argument("name", metavar="REPOSITORY/NAME")
+@click.option(
+    "--wins",
+    type=click.Choice(("own", "upstream")),
+    help="Which package the public repository serves. Default: `own` for hexpm; for an "
+    "organization, whichever leaves public URLs unchanged.",
+)
+@as_json
+@click.pass_obj
+def package_allow(options: Options, name: str, wins: str | None, as_json: bool) -> None:
+    """Allow publishing a name that also exists upstream."""
+    repository, package_name = _split(name)
+    body = {"repository": repository, "name": package_name} | ({"wins": wins} if wins else {})
+    value = options.request("POST", "/names/allowed", body=body)
+    text = f"{name} may be published; {SERVED[value['wins']]} package takes precedence"
+    if value["wins"] == "upstream" and repository != "hexpm":
+        text += f" at public URLs, and {repository} serves its own"
+    for other in value.get("overridden_by", ()):
+        text += (
+            f"\nwarning: the exception for {other}/{package_name} keeps the upstream package served"
+        )
+    show(value, as_json, text + withheld_warning(value))
+
+
+def withheld_warning(value: Mapping[str, Any]) -> str:
+    """Name the cached packages that a change withholds. A hub before 0.5.0 reports none."""
+    names = ", ".join(value.get("withholds", ()))
+    return names and (
+        f"\nwarning: this withholds cached upstream packages, and builds that use them fail: {names}"
+        f"\nto serve one again: {with_hub(SERVE_AGAIN)}"
+    )
+
+
+@package.command("disallow")
+@click.argument("name", metavar="REPOSITORY/NAME")
+@as_json
+@click.pass_obj
+def package_disallow(options: Options, name: str, as_json: bool) -> None:
+    """Revoke an exception created by `package allow`."""
+    repository, package_name = _split(name)
+    value = options.request(
+        "DELETE", f"/names/allowed/{quote_segment(repository)}/{quote_segment(package_name)}"
+    )
+    show(value, as_json, f"{name} is no longer allowed" + withheld_warning(value))
+
+
+@package.command("allowed")
+@as_json
+@click.pass_obj
+def package_allowed(options: Options, as_json: bool) -> None:
+    """List names that are allowed despite an upstream conflict."""
+    value = options.request("GET", "/names/allowed")
+    rows = [(f"{row['repository']}/{row['name']}", row["wins"]) for row in value]
+    show(value, as_json, format_table(rows, ("NAME", "PRECEDENCE")))
+
+
+@package.command("clashes")
+@as_json
+@click.pass_obj
+def package_clashes(options: Options, as_json: bool) -> None:
+    """List hosted packages whose names exist upstream or are not checked yet."""
+    value = options.request("GET", "/names/clashes")
+    rows = [(f"{row['repository']}/{row['name']}", row["clash"], _state(row)) for row in value]
+    show(value, as_json, format_table(rows, ("NAME", "UPSTREAM", "STATE")))
+
+
+def _state(conflict: Mapping[str, str]) -> str:
+    state = conflict.get("state", "hosted")
+    yields = state == "hosted" and conflict.get("source") == "upstream"
+    return "hosted; the upstream package is served" if yields else STATES[state]
+
+
+@package.command("reserve")
+@click.argument("pattern")
+@as_json
+@click.pass_obj
+def package_reserve(options: Options, pattern: str, as_json: bool) -> None:
+    """Reserve a name pattern, so that it is never fetched from the upstream."""
+    value = options.request("POST", "/names/reserved", body={"pattern": pattern})
+    show(value, as_json, f"{pattern} is reserved" + withheld_warning(value))
+
+
+@package.command("release")
+@click.argument("pattern")
+@as_json
+@click.pass_obj
+def package_release(options: Options, pattern: str, as_json: bool) -> None:
+    """Remove a name reservation."""
+    value = options.request("DELETE", f"/names/reserved/{quote_segment(pattern)}")
+    show(value, as_json, f"{pattern} is no longer reserved")
+
+
+@package.command("reserved")
+@as_json
+@click.pass_obj
+def package_reserved(options: Options, as_json: bool) -> None:
+    """List the reserved patterns."""
+    value = options.request("GET", "/names/reserved")
+    show(value, as_json, "\n".join(row["pattern"] for row in value) or "no names are reserved")
+
+
+SHOWN_VERSIONS = 3
+
+
+@package.command("list")
+@click.argument("repository", required=False)
+@as_json
+@click.pass_obj
+def list_packages(options: Options, repository: str | None, as_json: bool) -> None:
+    """List hosted packages.
+
+    REPOSITORY is hexpm or an organization. For cached upstream packages, use `hexhub mirror list`.
+    """
+    query = {"repository": repository} if repository else {}
+    value = options.request("GET", "/packages", query=query, timeout_s=600.0)
+    rows = [
+        (
+            f"{row['repository']}/{row['name']}",
+            _versions(row["versions"]),
+            " ".join(row["owners"]) or row["repository"],
+            str(row["downloads"]),
+        )
+        for row in value
+    ]
+    text = (
+        format_table(rows, ("PACKAGE", "VERSIONS", "OWNERS", "DOWNLOADS"))
+        if rows
+        else "no packages"
+    )
+    show(value, as_json, text)
+
+
+def _versions(versions: list[str]) -> str:
+    more = len(versions) - SHOWN_VERSIONS
+    return " ".join(versions[:SHOWN_VERSIONS]) + (f" and {more} more" if more > 0 else "")
+
+
+COMMANDS = (package,)

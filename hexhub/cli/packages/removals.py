@@ -1,0 +1,149 @@
+"""Commands that move packages, or remove packages, owners and organizations."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from hexhub.cli.accounts.org import org
+from hexhub.cli.framework.deleting import Consent, confirmation_options
+from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
+from hexhub.cli.packages.package import package
+from hexhub.formats.control_characters import for_terminal
+
+TIMEOUT_S = 3600.0
+"""These operations take longer as the data grows."""
+
+reason_option = click.option("--reason", help="The reason, for the owners and the audit log.")
+
+
+def _require_reason(reason: str | None) -> None:
+    if not reason:
+        raise click.UsageError("specify --reason, or preview with --dry-run")
+
+
+@package.command("remove")
+@click.argument("package_name", metavar="REPOSITORY/NAME")
+@click.argument("version", required=False)
+@reason_option
+@as_json
+@click.pass_obj
+@confirmation_options
+def package_remove(
+    options: Options,
+    package_name: str,
+    version: str | None,
+    reason: str | None,
+    as_json: bool,
+    consent: Consent,
+) -> None:
+    """Remove a package, or one version of it. The name (or the version) stays reserved."""
+    path = _path(package_name)
+    if not consent.dry_run:
+        _require_reason(reason)
+    versions = options.request("GET", f"{path}/versions")
+    if version and version not in versions:
+        raise Failed(f"{package_name} has no version {version}", 3)
+    what = f"version {version} of {package_name}" if version else package_name
+    whole = what if version else f"{package_name} with all its versions ({' '.join(versions)})"
+    if not consent.confirm(whole, as_json):
+        return
+    if version:
+        path += f"/releases/{quote_segment(version)}"
+    value = options.request("POST", f"{path}/remove", body={"reason": reason}, timeout_s=TIMEOUT_S)
+    show_removal(value, as_json)
+
+
+def show_removal(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `package remove`."""
+    what = f"{value['repository']}/{value['name']}"
+    if "version" in value:
+        what = f"version {value['version']} of {what}"
+    show(value, as_json, f"Removed {what}; it cannot be published again")
+    if problem := value.get("erasure_problem"):
+        warning = f"its files are not deleted yet, because {problem}. See `hexhub doctor`."
+        click.echo(f"hexhub: warning: {warning}", err=True)
+
+
+@package.command("remove-owner")
+@click.argument("package_name", metavar="REPOSITORY/NAME")
+@click.argument("username")
+@as_json
+@click.pass_obj
+def package_remove_owner(options: Options, package_name: str, username: str, as_json: bool) -> None:
+    """Remove an owner of a package."""
+    value = options.request("DELETE", f"{_path(package_name)}/owners/{quote_segment(username)}")
+    show(value, as_json, f"Removed {username} from the owners of {package_name}")
+
+
+@package.command("move")
+@click.argument("package_name", metavar="REPOSITORY/NAME")
+@click.argument("target", metavar="REPOSITORY")
+@as_json
+@click.pass_obj
+def package_move(options: Options, package_name: str, target: str, as_json: bool) -> None:
+    """Move a package to hexpm or an organization's repository."""
+    path = f"{_path(package_name)}/move"
+    value = options.request("POST", path, body={"to": target}, timeout_s=TIMEOUT_S)
+    show_move(value, as_json, package_name)
+
+
+def show_move(value: dict[str, Any], as_json: bool, package_name: str) -> None:
+    """Print the result of `package move`."""
+    lines = [f"{package_name} is now {value['repository']}/{value['name']}"]
+    titles = {"owners": "Owners", "publishers": "Trusted publishers", "dropped": "Not moved"}
+    lines += [
+        f"{title}: {for_terminal(', '.join(value[key]))}"
+        for key, title in titles.items()
+        if value.get(key)
+    ]
+    show(value, as_json, "\n".join(lines))
+
+
+def _path(package_name: str) -> str:
+    repository, slash, name = package_name.partition("/")
+    if not slash:
+        raise click.BadParameter("expected REPOSITORY/NAME, such as hexpm/acorn")
+    return f"/repos/{quote_segment(repository)}/packages/{quote_segment(name)}"
+
+
+@org.command("delete")
+@click.argument("name")
+@reason_option
+@as_json
+@click.pass_obj
+@confirmation_options
+def org_delete(
+    options: Options, name: str, reason: str | None, as_json: bool, consent: Consent
+) -> None:
+    """Remove an organization with its packages, keys and policies. The name stays reserved."""
+    if consent.dry_run:
+        value = options.request("GET", f"/orgs/{quote_segment(name)}/extent")
+        lines = [
+            f"would remove the organization {name} with",
+            f"  packages: {', '.join(value['packages']) or 'none'}",
+            f"  members: {', '.join(value['members']) or 'none'}",
+            f"  keys: {value['keys']}, policies: {value['policies']}",
+        ]
+        if value["left_without_owner"]:
+            listed = ", ".join(value["left_without_owner"])
+            lines.append(f"  transfer these public packages first: {listed}")
+        show(value, as_json, "\n".join(lines))
+        return
+    _require_reason(reason)
+    if not consent.confirm(
+        f"the organization {name} with its packages, keys and policies", as_json
+    ):
+        return
+    path = f"/orgs/{quote_segment(name)}/remove"
+    value = options.request("POST", path, body={"reason": reason}, timeout_s=TIMEOUT_S)
+    show_org_deletion(value, as_json, name)
+
+
+def show_org_deletion(value: dict[str, Any], as_json: bool, name: str) -> None:
+    """Print the result of `org delete`."""
+    show(value, as_json, f"Removed organization {name}; the name stays reserved")
+
+
+COMMANDS: tuple[click.Command, ...] = ()

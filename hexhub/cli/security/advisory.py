@@ -1,0 +1,121 @@
+"""Commands for security advisories."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.errors import Malformed
+from hexhub.formats import osv
+from hexhub.formats.control_characters import for_terminal
+
+PARTIAL = 10
+
+
+@click.group("advisory", cls=CommandGroup)
+def advisory() -> None:
+    """Import security advisories and accept known risks."""
+
+
+@advisory.command("import")
+@click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@as_json
+@click.pass_obj
+def import_(options: Options, file: Path, as_json: bool) -> None:
+    """Import an OSV export: a JSON object or list, JSON lines, or a ZIP of JSON files.
+
+    If a part cannot be read, the command names it, imports the rest and exits with 10.
+    """
+    read, changed, about_hex = 0, 0, False
+    problems: list[str] = []
+    try:
+        for batch in osv.read_export(file.read_bytes(), problems):
+            value = options.request(
+                "POST", "/advisories", body={"advisories": [v for v, _ in batch]}
+            )
+            read, changed = read + value["read"], changed + len(value["changed"])
+            about_hex = about_hex or any(entry.affected for _, entry in batch)
+    except Malformed as error:
+        raise Failed(f"{file}: {error}", PARTIAL if read else 5) from None
+    result = {"read": read, "changed": changed} | ({"problems": problems} if problems else {})
+    show(result, as_json, f"advisories: {read} read, {changed} new or changed")
+    if not about_hex and not changed:
+        click.echo(f"hexhub: {file}: no advisory in this file affects a Hex package", err=True)
+    for problem in problems:
+        click.echo(for_terminal(f"hexhub: {file}: {problem}"), err=True)
+    if problems:
+        raise SystemExit(PARTIAL)
+
+
+@advisory.command("list")
+@as_json
+@click.pass_obj
+def list_advisories(options: Options, as_json: bool) -> None:
+    """List the stored advisories."""
+    value = options.request("GET", "/advisories")
+    rows = [
+        (row["id"], row["rating"] or "", " ".join(row["packages"]), row["summary"][:80])
+        for row in value
+    ]
+    show(value, as_json, format_table(rows, ("ID", "RATING", "PACKAGES", "SUMMARY")))
+
+
+def _scope(scope: str) -> tuple[str, dict[str, str]]:
+    """The path and query for `ORG` or `ORG/PROJECT`."""
+    organization, slash, project = scope.lower().partition("/")
+    if not organization or (slash and not project):  # an unset variable must not widen the scope
+        raise Failed("SCOPE must be ORG or ORG/PROJECT", 2)
+    return f"/accepted-advisories/{quote_segment(organization)}", {"project": project}
+
+
+@advisory.command("accept")
+@click.argument("scope")
+@click.argument("id")
+@click.option("--reason", required=True, help="Why the risk is acceptable.")
+@click.option("--expires", required=True, metavar="YYYY-MM-DD", help="The last valid day, in UTC.")
+@as_json
+@click.pass_obj
+def accept(options: Options, scope: str, id: str, reason: str, expires: str, as_json: bool) -> None:
+    """Accept an advisory, so that it does not fail the gate. SCOPE is ORG or ORG/PROJECT."""
+    path, query = _scope(scope)
+    body = {"reason": reason, "expires_on": expires}
+    value = options.request("PUT", f"{path}/{quote_segment(id)}", query=query, body=body)
+    show(value, as_json, f"accepted {value['advisory']} for {scope} until {value['expires_on']}")
+
+
+@advisory.command("revoke")
+@click.argument("scope")
+@click.argument("id")
+@as_json
+@click.pass_obj
+def revoke(options: Options, scope: str, id: str, as_json: bool) -> None:
+    """Revoke the acceptance of an advisory. SCOPE is ORG or ORG/PROJECT."""
+    path, query = _scope(scope)
+    value = options.request("DELETE", f"{path}/{quote_segment(id)}", query=query)
+    show(value, as_json, f"revoked the acceptance of {id} for {scope}")
+
+
+@advisory.command("accepted")
+@click.argument("scope")
+@as_json
+@click.pass_obj
+def list_accepted(options: Options, scope: str, as_json: bool) -> None:
+    """List accepted advisories. SCOPE is ORG or ORG/PROJECT."""
+    path, query = _scope(scope)
+    value = options.request("GET", path, query=query)
+    rows = [
+        (
+            row["advisory"],
+            row["project"] or "(all)",
+            row["expires_on"] + (" (expired)" if row["expired"] else ""),
+            row["reason"],
+        )
+        for row in value
+    ]
+    show(value, as_json, format_table(rows, ("ID", "PROJECT", "EXPIRES", "REASON")))
+
+
+COMMANDS = (advisory,)

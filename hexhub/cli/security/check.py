@@ -1,0 +1,147 @@
+"""`hexhub check`: check a lock file against a hub."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import sys
+from pathlib import Path
+
+import click
+import msgspec
+from aiohttp import ClientError
+
+from hexhub.cli.common.http_client import create_client, fetch
+from hexhub.cli.framework.node import Failed, Options, as_json
+from hexhub.cli.framework.package_access import PackageAccess, select_access
+from hexhub.domain.projects.lock_findings import LEVELS
+from hexhub.formats.control_characters import for_terminal, json_for_terminal
+from hexhub.outbound import NotAllowed, TooLarge
+
+RESPONSE_SIZE_MAX = 32 * 1024 * 1024
+REQUEST_TIMEOUT_S = 60.0
+FOUND = 5
+UNAVAILABLE = 6
+ADVICE = {
+    403: "set HEX_API_KEY to a key that can read the private packages, or use --third-party",
+    503: "retry later, or use --allow-incomplete",
+}
+REPORT = re.compile(r'\A[0-9 of]{2,20}releases in |"not_judged":|"runs":')
+"""Distinguishes the report of a 0.1 hub, which has no outcome header, from a proxy's sign-in page."""
+
+
+@click.command("check")
+@click.argument("lock", type=click.Path(exists=True, dir_okay=False))
+@click.option("--hub", metavar="URL", help="The hub's URL.  [env: HEX_API_URL, HEXHUB_HUB]")
+@click.option(
+    "--fail",
+    type=click.Choice(LEVELS),
+    help="Exit with 5 for a finding at or above this severity, and with 6 for an incomplete check.",
+)
+@click.option(
+    "--allow-incomplete",
+    is_flag=True,
+    help="Pass even if an upstream outage leaves packages unchecked.",
+)
+@click.option(
+    "--third-party",
+    metavar="REPOSITORY",
+    multiple=True,
+    help="A repository outside this hub; repeatable. All others must then be readable with the key.",
+)
+@click.option(
+    "--project",
+    metavar="ORG[/PROJECT]",
+    help="Apply the advisories accepted for this project or organization.",
+)
+@click.option(
+    "--format",
+    "format",
+    type=click.Choice(("text", "json", "sarif")),
+    default="text",
+    show_default=True,
+    help="Output format.",
+)
+@as_json
+@click.pass_obj
+def check(
+    options: Options,
+    lock: str,
+    hub: str | None,
+    fail: str | None,
+    allow_incomplete: bool,
+    third_party: tuple[str, ...],
+    project: str | None,
+    format: str,
+    as_json: bool,
+) -> None:
+    """Check a lock file for vulnerable releases.
+
+    LOCK is a mix.lock, rebar.lock or manifest.toml. Reports advisories, retirements, removals,
+    checksum mismatches and rule violations, each with the lowest fixed version. The hub does not
+    store the file. Set HEX_API_KEY to a key with read access.
+    """
+    access = select_access(options, hub, hex_url=True)
+    format = "json" if as_json else format
+    url = access.url
+    data = Path(lock).read_bytes()
+    query = {"format": format, "file": _source_path(Path(lock))}
+    query |= {"fail": fail} if fail else {}
+    query |= {"project": project} if project else {}
+    query |= {"allow_incomplete": "true"} if allow_incomplete else {}
+    query |= {"third_party": ",".join(third_party)} if third_party else {}
+    try:
+        status, outcome, body = asyncio.run(_request(access, data, query))
+    except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
+        raise Failed(f"cannot reach {url}: {str(error) or type(error).__name__}", 6) from None
+    text = body.decode("utf-8", "replace")
+    incomplete = status in ADVICE and outcome == "incomplete"
+    if not (status == 200 or (status == 422 and fail) or incomplete):
+        code = UNAVAILABLE if status in (502, 503, 504) else 1
+        raise Failed(f"{lock}: {_message(body) or f'{url} returned {status}'}", code)
+    if status == 200 and outcome is None and not REPORT.search(text):
+        raise Failed(f"{url} did not return a check report. Verify the hub's URL.", UNAVAILABLE)
+    terminal = sys.stdout.isatty()
+    if terminal:
+        text = for_terminal(text, lines=True) if format == "text" else json_for_terminal(text)
+    click.echo(text.rstrip("\n"))
+    if status == 422:
+        raise SystemExit(FOUND)
+    if incomplete:
+        raise Failed(f"the check is incomplete: {ADVICE[status]}", UNAVAILABLE)
+
+
+def _source_path(lock: Path) -> str:
+    """The path that code scanning expects: from the Git root, else from the current directory."""
+    path = lock.parent.resolve() / lock.name
+    root = next((each for each in path.parents if (each / ".git").exists()), Path.cwd())
+    return (path.relative_to(root) if path.is_relative_to(root) else lock).as_posix()
+
+
+def _message(body: bytes) -> str:
+    """Extract the message from an error response."""
+    try:
+        value = msgspec.json.decode(body)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return ""
+    return str(value.get("message", "")) if isinstance(value, dict) else ""
+
+
+async def _request(
+    access: PackageAccess, data: bytes, query: dict[str, str]
+) -> tuple[int, str | None, bytes]:
+    client = create_client("check", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file)
+    secret = access.key
+    headers = {"Content-Type": "application/octet-stream"}
+    headers |= {"Authorization": secret} if secret else {}
+    options = {"params": query, "data": data, "headers": headers}
+    try:
+        status, received, body = await fetch(
+            client, "POST", access.url, "/api/check", RESPONSE_SIZE_MAX, **options
+        )
+        return status, received.get("X-Check-Outcome"), body
+    finally:
+        await client.close()
+
+
+COMMANDS = (check,)

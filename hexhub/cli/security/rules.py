@@ -1,0 +1,330 @@
+"""Commands for rules that block releases."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import click
+
+from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.errors import Malformed
+from hexhub.formats import lockfile
+from hexhub.formats.rule_names import display_name, format_age, stored_id
+
+
+@click.group("rules", cls=CommandGroup)
+def rules() -> None:
+    """Block releases by name, age, advisory or license.
+
+    Rules for hexpm apply to upstream releases. Rules for an organization apply to its own releases.
+    """
+
+
+@rules.command("list")
+@as_json
+@click.pass_obj
+def rules_list(options: Options, as_json: bool) -> None:
+    """List the rules of every repository."""
+    value = options.request("GET", "/rules")
+    rows = [
+        (row["repository"], display_name(row["id"]), _value(row), row["created_at"][:16])
+        for row in value
+    ]
+    text = format_table(rows, ("REPOSITORY", "RULE", "VALUE", "SINCE")) if rows else "no rules"
+    show(value, as_json, text)
+
+
+def _value(rule: dict[str, Any]) -> str:
+    return format_age(rule["value"]) if rule["kind"] == "cooldown" else rule["value"] or ""
+
+
+def _add(options: Options, as_json: bool, **values: object) -> None:
+    value = options.request("POST", "/rules", body=values)
+    show(value, as_json, f"Added rule '{display_name(value['id'])}'{_of(value['repository'])}")
+
+
+def _of(repository: str) -> str:
+    """The repository of a rule, unless it is hexpm."""
+    return "" if repository == "hexpm" else f" for {repository}"
+
+
+repository_option = click.option(
+    "--repository",
+    default="hexpm",
+    metavar="NAME",
+    help="The repository of the rule: hexpm, or an organization.",
+)
+version_option = click.option(
+    "--version", "requirement", metavar="REQ", help='Only versions that match, e.g. "< 1.4.0".'
+)
+package_option = click.option(
+    "--package", "pattern", default="*", metavar="PATTERN", help="Only packages that match."
+)
+
+
+@rules.command("allow")
+@click.argument("pattern")
+@version_option
+@repository_option
+@as_json
+@click.pass_obj
+def rules_allow(
+    options: Options, pattern: str, requirement: str | None, repository: str, as_json: bool
+) -> None:
+    """Allow releases, overriding less specific rules."""
+    _add(
+        options,
+        as_json,
+        repository=repository,
+        kind="allow",
+        pattern=pattern,
+        requirement=requirement,
+    )
+
+
+@rules.command("deny")
+@click.argument("pattern")
+@version_option
+@repository_option
+@as_json
+@click.pass_obj
+def rules_deny(
+    options: Options, pattern: str, requirement: str | None, repository: str, as_json: bool
+) -> None:
+    """Block releases. Deny '*' to use an allowlist."""
+    _add(
+        options,
+        as_json,
+        repository=repository,
+        kind="deny",
+        pattern=pattern,
+        requirement=requirement,
+    )
+
+
+@rules.command("cooldown")
+@click.argument("age")
+@package_option
+@repository_option
+@as_json
+@click.pass_obj
+def rules_cooldown(
+    options: Options, age: str, pattern: str, repository: str, as_json: bool
+) -> None:
+    """Require a minimum release age, such as 12h, 7d, 2w or 1mo."""
+    _add(options, as_json, repository=repository, kind="cooldown", pattern=pattern, value=age)
+
+
+@rules.command("retired")
+@package_option
+@repository_option
+@as_json
+@click.pass_obj
+def rules_retired(options: Options, pattern: str, repository: str, as_json: bool) -> None:
+    """Block releases that were retired for security."""
+    _add(options, as_json, repository=repository, kind="retired", pattern=pattern)
+
+
+@rules.command("advisory")
+@click.argument("severity")
+@package_option
+@repository_option
+@as_json
+@click.pass_obj
+def rules_advisory(
+    options: Options, severity: str, pattern: str, repository: str, as_json: bool
+) -> None:
+    """Block releases with an advisory of this severity or higher: low, medium, high, critical."""
+    _add(options, as_json, repository=repository, kind="advisory", pattern=pattern, value=severity)
+
+
+@rules.group("license")
+def licence() -> None:
+    """Allow or block releases by license.
+
+    LICENSE is an SPDX identifier or pattern such as MIT or `AGPL-*`, `none` (no declared license)
+    or `unknown`. SPDX expressions are evaluated: `MIT OR AGPL-3.0-only` passes when `AGPL-*` is
+    denied.
+    """
+
+
+@licence.command("deny")
+@click.argument("licence", metavar="LICENSE")
+@package_option
+@repository_option
+@as_json
+@click.pass_obj
+def licence_deny(
+    options: Options, licence: str, pattern: str, repository: str, as_json: bool
+) -> None:
+    """Block releases under a license. Deny '*' to use an allowlist."""
+    _add_licence(options, as_json, "deny", licence, pattern, repository)
+
+
+@licence.command("allow")
+@click.argument("licence", metavar="LICENSE")
+@package_option
+@repository_option
+@as_json
+@click.pass_obj
+def licence_allow(
+    options: Options, licence: str, pattern: str, repository: str, as_json: bool
+) -> None:
+    """Allow a license, overriding less specific license rules."""
+    _add_licence(options, as_json, "allow", licence, pattern, repository)
+
+
+# The spelling of 0.1.0.
+rules.add_command(CommandGroup("licence", licence.commands, help=licence.help, hidden=True))
+
+
+def _add_licence(
+    options: Options, as_json: bool, action: str, licence: str, pattern: str, repository: str
+) -> None:
+    value = f"{action} {licence}"
+    _add(options, as_json, repository=repository, kind="licence", pattern=pattern, value=value)
+
+
+@rules.command("remove")
+@click.argument("rule")
+@repository_option
+@as_json
+@click.pass_obj
+def rules_remove(options: Options, rule: str, repository: str, as_json: bool) -> None:
+    """Remove a rule; RULE is its name in `rules list`."""
+    body = {"id": stored_id(rule), "repository": repository}  # older nodes know only this spelling
+    try:
+        value = options.request("POST", "/rules/remove", body=body)
+    except Failed as error:
+        if error.exit_code != 3:
+            raise
+        raise Failed(f"{error}; `hexhub rules list` shows the names", 3) from None
+    show(value, as_json, f"Removed rule '{display_name(rule)}'{_of(repository)}")
+
+
+def _verdict(value: dict[str, Any]) -> str:
+    if value["refused"]:
+        return f"refused by '{display_name(value['rule'])}': {value['why']}"
+    return "passes, but the upstream removed it" if value.get("removed") else "passes"
+
+
+@rules.command("explain")
+@click.argument("package", metavar="[REPOSITORY/]PACKAGE")
+@click.argument("version")
+@as_json
+@click.pass_obj
+def rules_explain(options: Options, package: str, version: str, as_json: bool) -> None:
+    """Show whether a release is allowed, and which rule decides."""
+    repository, _, name = package.rpartition("/")
+    body = {"repository": repository or "hexpm", "name": name, "version": version}
+    value = options.request("POST", "/rules/judge", body=body)
+    decided = f" ({value['why']})" if not value["refused"] else ""
+    show(value, as_json, f"{package} {version} {_verdict(value)}{decided}")
+
+
+@rules.command("test")
+@click.option(
+    "--lock",
+    "lock",
+    required=True,
+    type=click.Path(exists=True, dir_okay=False),
+    help="A mix.lock, rebar.lock or manifest.toml.",
+)
+@click.option("--deny", multiple=True, metavar="PATTERN", help="Simulate a deny rule.")
+@click.option("--cooldown", metavar="AGE", help="Simulate a minimum release age.")
+@click.option("--retired", is_flag=True, help="Simulate blocking releases retired for security.")
+@click.option("--advisory", metavar="SEVERITY", help="Simulate an advisory rule.")
+@click.option(
+    "--license",
+    "--licence",
+    "licences",
+    multiple=True,
+    metavar="LICENSE",
+    help="Simulate denying this license.",
+)
+@repository_option
+@as_json
+@click.pass_obj
+def rules_test(
+    options: Options,
+    lock: str,
+    deny: tuple[str, ...],
+    cooldown: str | None,
+    retired: bool,
+    advisory: str | None,
+    licences: tuple[str, ...],
+    repository: str,
+    as_json: bool,
+) -> None:
+    """Test a lock file against current and simulated rules.
+
+    Each release is checked against the rules of its repository. Simulated rules apply to
+    --repository. Exit code 5: a release would be blocked.
+    """
+    extra: list[dict[str, object]] = [{"kind": "deny", "pattern": each} for each in deny]
+    extra += [{"kind": "cooldown", "value": cooldown}] if cooldown else []
+    extra += [{"kind": "retired"}] if retired else []
+    extra += [{"kind": "advisory", "value": advisory}] if advisory else []
+    extra += [{"kind": "licence", "value": f"deny {each}"} for each in licences]
+    extra = [each | {"repository": repository} for each in extra]
+    value, other = [], []
+    for each in identify_releases(options, read_lock(lock)):
+        body = {"repository": each.organization, "name": each.name}
+        try:
+            value.append(
+                options.request(
+                    "POST", "/rules/judge", body=body | {"version": each.version, "extra": extra}
+                )
+            )
+        except Failed as error:
+            if error.exit_code != 3:
+                raise
+            other.append((each.repository, each.name, each.version, "not from this hub"))
+    rows = [(row["repository"], row["name"], row["version"], _verdict(row)) for row in value]
+    text = format_table(rows + other, ("REPOSITORY", "PACKAGE", "VERSION", "VERDICT"))
+    show(value, as_json, text)
+    refused = sum(row["refused"] for row in value)
+    if refused:
+        raise Failed(f"{refused} of {len(value)} releases would be refused", 5)
+
+
+def identify_releases(options: Options, file: LockFile) -> Sequence[lockfile.LockedRelease]:
+    """Only the hub knows the repository of a rebar.lock entry, or the release of a Git commit."""
+    lock = file.lock
+    if not lock.releases and not lock.external:
+        return ()
+    try:
+        rows = options.upload("/rules/lock", {"file": Path(file.path).name}, file.data)
+    except Failed as error:
+        if not is_unknown_route(error):
+            raise
+        if lock.kind != "mix.lock":
+            click.echo(f"hexhub: to test private packages too, {UPGRADE_ADVICE}", err=True)
+        return lock.releases
+    return [lockfile.LockedRelease(row["name"], row["version"], row["repository"]) for row in rows]
+
+
+class LockFile(NamedTuple):
+    """A parsed lock file with its bytes, because a pipe can be read only once."""
+
+    path: str
+    data: bytes
+    lock: lockfile.Lock
+
+
+def read_lock(path: str) -> LockFile:
+    """Read a lock file. Raises Failed."""
+    file = Path(path)
+    try:
+        with file.open("rb") as opened:
+            data = opened.read(2 * lockfile.SIZE_MAX + 1)
+        return LockFile(path, data, lockfile.read(file.name, data))
+    except (Malformed, OSError) as error:
+        raise Failed(f"{file}: {error}", 2) from None
+
+
+COMMANDS = (rules,)

@@ -1,0 +1,1 @@
+"""Commands that run, install and configure a node."""

@@ -1,0 +1,97 @@
+"""Commands that show, check and reload settings."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+import click
+
+from hexhub import trust_store
+from hexhub.cli.common.local_node import warn
+from hexhub.cli.diagnostics.checks_local import (
+    check_certificate,
+    check_extras,
+    check_files_and_variables,
+    check_key_files,
+)
+from hexhub.cli.framework.groups import CommandGroup
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.config import check_data_dir, check_listening, describe, reference
+
+
+@click.group(cls=CommandGroup)
+def config() -> None:
+    """Show, validate and reload settings."""
+
+
+@config.command("show")
+@as_json
+@click.pass_obj
+def config_show(options: Options, as_json: bool) -> None:
+    """Show every setting, its value, and its source."""
+    for problem, fix in options.local.ignored_lines:
+        warn(f"{problem}: {fix}")
+    settings = describe(options.config)
+    rows = [(setting.name, setting.value, setting.source) for setting in settings]
+    show([asdict(s) for s in settings], as_json, format_table(rows, ("NAME", "VALUE", "SOURCE")))
+
+
+@config.command("reference")
+def config_reference() -> None:
+    """Print the settings reference as Markdown."""
+    click.echo(reference(), nl=False)
+
+
+@config.command("check")
+@as_json
+@click.pass_obj
+def config_check(options: Options, as_json: bool) -> None:
+    """Validate the settings without starting a node.
+
+    Exit code 1: a setting is invalid, or systemd ignores a line of the service's environment file.
+    """
+    if ignored := options.local.ignored_lines:
+        raise Failed("\n".join(f"{problem}: {fix}" for problem, fix in ignored))
+    check_listening(options.config)
+    check_data_dir(options.config)
+    check_extras(options.config)
+    settings = options.config
+    if settings.upstream_ca_file is not None:
+        try:
+            trust_store.client_context(settings.upstream_ca_file)
+        except OSError as error:
+            advice = "set it to a file with CA certificates (PEM)"
+            raise Failed(f"HEXHUB_UPSTREAM_CA_FILE cannot be loaded ({error}): {advice}") from None
+    if settings.upstream_enabled and not settings.offline and settings.upstream_key_unknown:
+        from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN
+
+        click.echo(f"warning: UPSTREAM_URL: {KEY_UNKNOWN}. Run `{KEY_COMMAND}`.", err=True)
+    for finding in check_files_and_variables(options.local):
+        if finding.level == "bad":
+            raise Failed(f"{finding.said}: run `{finding.fix}`")
+        warn(f"{finding.said}: {finding.fix}")
+    # Only warnings: these files may be accessible only to the node, as systemd credentials are.
+    for finding in (*check_key_files(settings), *check_certificate(settings)):
+        if finding.level == "bad":
+            warn(f"{finding.about}: {finding.said}: {finding.fix}")
+    show({"valid": True, "good": True}, as_json, "the settings are valid")
+
+
+@config.command("reload")
+@as_json
+@click.pass_obj
+def config_reload(options: Options, as_json: bool) -> None:
+    """Reload the settings file and secret files, like SIGHUP.
+
+    Exit code 10: some changes require a restart. Exit code 1: the settings are invalid and nothing
+    was changed.
+    """
+    value = options.request("POST", "/config/reload")
+    lines = [f"{name} has changed" for name in value["changed"]]
+    lines += [f"{name} needs a restart" for name in value["needs_restart"]]
+    show(value, as_json, "\n".join(lines) or "nothing changed")
+    if value["needs_restart"]:
+        raise Failed("some settings need a restart", 10)
+
+
+COMMANDS = (config,)
