@@ -8,9 +8,9 @@ from email.message import EmailMessage
 
 import aiosmtplib
 
-from hexhub import trust_store
 from hexhub.domain.core.mail_queue import Failure
 from hexhub.formats.mail_server import MailServer
+from hexhub.outbound import trust_store
 
 TIMEOUT_S = 30.0
 QUIT_S = 5.0

@@ -10,7 +10,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from cluster import Change
-from hexhub import outbound
 from hexhub.domain.core import encryption
 from hexhub.domain.operations import cached_files, upstreams
 from hexhub.errors import HubError, NotFound
@@ -19,6 +18,7 @@ from hexhub.mirror import repository_check
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.mirror.upstream import Upstream, UpstreamSettings
+from hexhub.outbound import http_client
 from hexhub.schema import PUBLIC, NamedUpstream
 from hexhub.task_runner import Task, TaskRunner
 
@@ -130,7 +130,7 @@ class NamedUpstreams:
             urls={"repo": url, "api": url, "builds": url},
             auth_key=key,
             key_unknown=False,
-            allowed=outbound.is_not_link_local,
+            allowed=http_client.is_not_link_local,
         )
 
     async def _is_known_elsewhere(self, upstream: str, name: str) -> bool:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 from aiohttp import ClientConnectorError, ClientResponse, ConnectionTimeoutError
 
-from hexhub import outbound
 from hexhub.clock import Clock
+from hexhub.outbound import http_client
 from hexhub.task_runner import describe
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ class Retryable(Exception):
 def check_status(response: ClientResponse, clock: Clock) -> None:
     """Raise Retryable for a rate limit or a server error."""
     if response.status == 429 or response.status >= 500:
-        after_s = outbound.retry_after_s(response, clock.now())
+        after_s = http_client.retry_after_s(response, clock.now())
         raise Retryable(f"status {response.status}", after_s=after_s)
 
 

@@ -18,7 +18,6 @@ from typing import Literal, TypeAlias, TypeVar, get_args
 from aiohttp import ClientError, ClientResponse, ClientTimeout
 from yarl import URL
 
-from hexhub import outbound
 from hexhub.clock import Clock
 from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
 from hexhub.formats.checksum import sha256
@@ -27,6 +26,7 @@ from hexhub.mirror.circuit import Circuit
 from hexhub.mirror.connection_slots import ConnectionSlots
 from hexhub.mirror.latency import Latency
 from hexhub.mirror.retries import Retryable
+from hexhub.outbound import http_client
 from hexhub.schema import PUBLIC
 from hexhub.storage import Spooled
 from hexhub.storage.spool import Spool
@@ -142,7 +142,7 @@ class Upstream:
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
         self.spool = spool
         self._slots = ConnectionSlots(settings.connections)
-        self._client = outbound.Client(
+        self._client = http_client.Client(
             user_agent=settings.user_agent,
             time_s=settings.timeout_s,
             at_once=0,  # `_slots` is the limit; queueing must not count as connect time
@@ -311,11 +311,11 @@ class Upstream:
                     return await self._receive(response, stack, size_max)
         except TooLarge:
             raise BadUpstreamResponse(f"the upstream sent more than {size_max} bytes") from None
-        except outbound.TooManyRedirects:
+        except http_client.TooManyRedirects:
             raise BadUpstreamResponse("the upstream sent too many redirects") from None
         except (ClientError, TimeoutError) as error:
             raise Retryable.from_error(error) from None
-        except outbound.NotAllowed as error:
+        except http_client.NotAllowed as error:
             raise BadUpstreamResponse(
                 f"the upstream's URL or redirect is invalid: {error}"
             ) from None

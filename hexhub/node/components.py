@@ -26,7 +26,7 @@ from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.s3_url import S3Url
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider, ProviderSettings
-from hexhub.outbound import Client
+from hexhub.outbound.http_client import Client
 from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.storage import Storage, replica_cache
 from hexhub.storage.backends import adapt

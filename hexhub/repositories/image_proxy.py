@@ -19,7 +19,7 @@ from cachetools import LRUCache
 from yarl import URL
 
 from hexhub.errors import NotFound
-from hexhub.outbound import Client, NotAllowed, TooLarge, is_public, read
+from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, is_public, read
 
 SIZE_MAX = 2_000_000
 ADDRESS_MAX = 2_000

@@ -12,9 +12,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from hexhub import trust_store
 from hexhub.errors import CannotStart
 from hexhub.formats.s3_url import S3Url
+from hexhub.outbound import trust_store
 
 TRIES = 5
 READ_S = 20.0

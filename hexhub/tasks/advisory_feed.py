@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 import aiohttp
 import structlog
 
-from hexhub import __version__, outbound
+from hexhub import __version__
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core import audit
 from hexhub.errors import Malformed, Unavailable
 from hexhub.formats import osv
+from hexhub.outbound import http_client
 from hexhub.task_runner import Task, describe
 
 if TYPE_CHECKING:
@@ -91,20 +92,20 @@ class AdvisoryFeed:
         return changed
 
     async def _download(self) -> bytes:
-        client = outbound.Client(
+        client = http_client.Client(
             user_agent=f"HexHub/{__version__} (advisories)", time_s=FETCH_S, ca_file=self._ca_file
         )
         try:
             async with client.open("GET", self._url, redirects=REDIRECTS_MAX) as response:
                 response.raise_for_status()
-                return await outbound.read(response, SIZE_MAX)
-        except outbound.TooManyRedirects:
+                return await http_client.read(response, SIZE_MAX)
+        except http_client.TooManyRedirects:
             raise Malformed("the advisory feed sent too many redirects") from None
-        except outbound.TooLarge:
+        except http_client.TooLarge:
             raise Malformed(f"the advisory export is larger than {SIZE_MAX} bytes") from None
         except aiohttp.ClientError:
             raise
-        except (outbound.NotAllowed, ValueError) as error:
+        except (http_client.NotAllowed, ValueError) as error:
             raise Malformed(f"invalid advisory feed URL or redirect: {error}") from None
         finally:
             await client.close()

@@ -14,7 +14,7 @@ from hexhub.cli.common.http_client import create_client
 from hexhub.cli.framework.node import Options
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.formats import mcp as protocol
-from hexhub.outbound import Client, NotAllowed, TooLarge, read
+from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, read
 
 RESPONSE_SIZE_MAX = 4 * 1024 * 1024
 REQUEST_TIMEOUT_S = 60.0

@@ -1,6 +1,6 @@
 """The HTTP setup of all commands: TLS, proxies and rate limits.
 
-Asynchronous commands use the server's client (`hexhub.outbound`). The synchronous admin connection
+Asynchronous commands use the server's client (`hexhub.outbound.http_client`). The synchronous admin connection
 (`remote/connection.py`) applies the same functions. Both request uncompressed bodies, add no
 credentials of their own, and never send the caller's to another origin.
 """
@@ -15,16 +15,17 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from hexhub import __version__, trust_store
+from hexhub import __version__
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.urls import is_loopback
 from hexhub.formats import retry_after
-from hexhub.proxies import proxy_for
+from hexhub.outbound import trust_store
+from hexhub.outbound.proxies import proxy_for
 
 if TYPE_CHECKING:
     from ssl import SSLContext
 
-    from hexhub.outbound import Client
+    from hexhub.outbound.http_client import Client
 
 RATE_LIMIT_RETRIES = 2
 RATE_LIMIT_WAIT_MAX_S = 60
@@ -62,7 +63,7 @@ def create_client(
     proxy: Callable[[str], str | None] = select_proxy,
 ) -> Client:
     """Return a client. Raises Failed for an invalid CA file, before any request."""
-    from hexhub.outbound import Client  # deferred, because importing aiohttp is slow
+    from hexhub.outbound.http_client import Client  # deferred, because importing aiohttp is slow
 
     if ca_file is not None:
         tls_context(ca_file)
@@ -76,7 +77,7 @@ async def fetch(
     """Return the status, headers and body, after waiting for a short rate limit."""
     import asyncio
 
-    from hexhub.outbound import read
+    from hexhub.outbound.http_client import read
 
     retries = RATE_LIMIT_RETRIES
     while True:

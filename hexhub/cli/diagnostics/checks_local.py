@@ -162,8 +162,8 @@ def check_root_secret(config: Config) -> Iterator[Finding]:
 
 def check_key_files(config: Config) -> Iterator[Finding]:
     """Check that the configured key files are valid and that the signing key is private."""
-    from hexhub import trust_store
     from hexhub.formats import signing_key
+    from hexhub.outbound import trust_store
 
     if (authorities := config.upstream_ca_file) is not None:
         try:

@@ -18,7 +18,7 @@ from hexhub.cli.framework.node import Failed, Options
 from hexhub.config import Config
 from hexhub.errors import HubError
 from hexhub.formats import mail_server
-from hexhub.proxies import proxy_for
+from hexhub.outbound.proxies import proxy_for
 
 DIAL_S = 3.0
 MAIL_S = 10.0

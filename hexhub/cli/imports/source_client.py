@@ -29,7 +29,6 @@ import msgspec
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from yarl import URL
 
-from hexhub import outbound
 from hexhub.cli.common.http_client import create_client
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.imports.source import (
@@ -42,6 +41,7 @@ from hexhub.config.values import http_url
 from hexhub.errors import Malformed
 from hexhub.formats import envelope, registry, signing_key
 from hexhub.formats.registry_values import RegistryPackage, Versions
+from hexhub.outbound import http_client
 
 TRIES = 4
 WAIT_S = 1.0
@@ -135,7 +135,9 @@ def _netrc_logins() -> dict[str, str]:
 class SourceClient:
     """Reads a source repository. Raises SourceUnavailable, or Malformed for invalid data."""
 
-    def __init__(self, client: outbound.Client, place: SourceLocation, patience_s: float) -> None:
+    def __init__(
+        self, client: http_client.Client, place: SourceLocation, patience_s: float
+    ) -> None:
         self._client = client
         self._patience_s = patience_s
         self._announced_until = 0.0
@@ -299,7 +301,7 @@ class SourceClient:
                 problem = getattr(error.certificate_error, "verify_message", error)
                 advice = "for a private certificate authority, specify its CA file"
                 raise _unavailable(url, f"invalid certificate ({problem}): {advice}") from None
-            except (outbound.NotAllowed, outbound.TooManyRedirects, ValueError):
+            except (http_client.NotAllowed, http_client.TooManyRedirects, ValueError):
                 raise _unavailable(url, "invalid redirect or proxy URL") from None
             except (aiohttp.ClientError, TimeoutError, OSError) as error:
                 reason = str(error) or type(error).__name__
@@ -335,7 +337,7 @@ def _requested_delay_s(response: aiohttp.ClientResponse) -> float | None:
     now = datetime.now(UTC)  # noqa: TID251
     with suppress(ValueError, OverflowError):  # prefer the server's clock
         now = parsedate_to_datetime(response.headers.get("Date", "")).astimezone(UTC)
-    delay_s = outbound.retry_after_s(response, now)
+    delay_s = http_client.retry_after_s(response, now)
     reset = response.headers.get("X-RateLimit-Reset", "")
     if delay_s is None and response.status == 429 and reset.isdecimal() and len(reset) == 10:
         return max(0.0, int(reset) - now.timestamp())
@@ -345,7 +347,7 @@ def _requested_delay_s(response: aiohttp.ClientResponse) -> float | None:
 async def _read_body(response: aiohttp.ClientResponse, size_max: int, *, gzipped: bool) -> bytes:
     """Read a body, which a proxy may have compressed unasked. `gzipped`: the file itself is."""
     try:
-        body = await outbound.read(response, size_max)
+        body = await http_client.read(response, size_max)
         if response.headers.get("Content-Encoding", "").lower() not in ("gzip", "x-gzip"):
             return body
         # Some servers label a gzip file as an encoding of its content.
@@ -354,11 +356,11 @@ async def _read_body(response: aiohttp.ClientResponse, size_max: int, *, gzipped
         inflate = zlib.decompressobj(envelope.GZIP)
         body = inflate.decompress(body, size_max + 1)
         if len(body) > size_max:
-            raise outbound.TooLarge
+            raise http_client.TooLarge
         if not inflate.eof:
             raise zlib.error
         return body
-    except outbound.TooLarge:
+    except http_client.TooLarge:
         raise Malformed(f"{response.url.path} is more than {size_max} bytes") from None
     except zlib.error:
         raise Malformed(f"{response.url.path} has an invalid gzip encoding") from None

@@ -16,7 +16,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.formats.control_characters import for_terminal, json_for_terminal
-from hexhub.outbound import NotAllowed, TooLarge
+from hexhub.outbound.http_client import NotAllowed, TooLarge
 
 RESPONSE_SIZE_MAX = 32 * 1024 * 1024
 REQUEST_TIMEOUT_S = 60.0

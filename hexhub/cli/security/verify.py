@@ -16,7 +16,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, s
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.errors import Malformed
 from hexhub.formats import attestation, envelope, registry, signing_key, tarball
-from hexhub.outbound import NotAllowed, TooLarge
+from hexhub.outbound.http_client import NotAllowed, TooLarge
 from hexhub.schema import PUBLIC
 
 FILE_MAX = 64 * 1024 * 1024

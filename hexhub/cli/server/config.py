@@ -6,7 +6,6 @@ from dataclasses import asdict
 
 import click
 
-from hexhub import trust_store
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.diagnostics.checks_local import (
     check_certificate,
@@ -17,6 +16,7 @@ from hexhub.cli.diagnostics.checks_local import (
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.config import check_data_dir, check_listening, describe, reference
+from hexhub.outbound import trust_store
 
 
 @click.group(cls=CommandGroup)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from aiohttp import ClientError, ClientResponse, ClientTimeout
 from yarl import URL
 
-from hexhub import __version__, outbound
+from hexhub import __version__
 from hexhub.clock import Clock
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, Malformed, NotFound, Unreachable
@@ -20,6 +20,7 @@ from hexhub.formats import outbound_url
 from hexhub.mirror import retries
 from hexhub.mirror.circuit import Circuit
 from hexhub.mirror.retries import Retryable
+from hexhub.outbound import http_client
 from hexhub.task_runner import describe
 
 if TYPE_CHECKING:
@@ -64,14 +65,14 @@ class Origins:
         self.user_agent = f"git/2 HexHub/{__version__} (sources; {marker})"
         self.agent_suffix = f"{marker})"
         self._listed, self._public = (
-            outbound.Client(
+            http_client.Client(
                 user_agent=self.user_agent,
                 time_s=TIME_MAX_S,
                 at_once=0,
                 ca_file=settings.effective.ca_file,
                 allowed=allowed,
             )
-            for allowed in (outbound.is_not_link_local, outbound.is_public)
+            for allowed in (http_client.is_not_link_local, http_client.is_public)
         )
 
     def require_online(self) -> None:
@@ -120,11 +121,11 @@ class Origins:
                 async with AsyncExitStack() as attempt:
                     response = await attempt.enter_async_context(request)
                     location = response.headers.get("Location")
-                    if response.status not in outbound.REDIRECTS or location is None:
+                    if response.status not in http_client.REDIRECTS or location is None:
                         _check(response, target, self._clock)
                         stack.push_async_exit(attempt.pop_all())
                         return response
-                following = outbound.redirect_target(target, location)
+                following = http_client.redirect_target(target, location)
                 if not following.host or following.port is None:
                     raise BadUpstreamResponse(f"{target.host} redirects to an invalid URL")
                 if (target.scheme, following.scheme) == ("https", "http"):
@@ -135,10 +136,10 @@ class Origins:
                 raise
             # The rate limit of a redirect's target does not apply to the source's host.
             raise Unreachable(f"{target.host} cannot be reached: {failed}") from None
-        except outbound.NotAllowed:
+        except http_client.NotAllowed:
             raise _private_address(target) from None
         except (ClientError, TimeoutError) as error:
-            if isinstance(error.__cause__, outbound.NotPublic):
+            if isinstance(error.__cause__, http_client.NotPublic):
                 raise _private_address(target) from None
             if target.origin() != url.origin():
                 # A firewall that blocks a download host must not suspend Git fetches.
@@ -159,7 +160,7 @@ class Origins:
         """Test a new source. False if it does not respond, since every request is checked too."""
         if self._settings.effective.offline:
             return False
-        with suppress(ClientError, OSError, ValueError, outbound.NotAllowed):
+        with suppress(ClientError, OSError, ValueError, http_client.NotAllowed):
             async with self._listed.open("HEAD", url, timeout=ClientTimeout(total=3)) as response:
                 return OWN_REQUEST_HEADER in response.headers
         return False

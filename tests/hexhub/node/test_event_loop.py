@@ -11,8 +11,8 @@ import pytest
 import uvloop
 from aiohttp import ClientPayloadError
 
-from hexhub import outbound
 from hexhub.node.event_loop import EventLoop
+from hexhub.outbound import http_client
 from tests.hexhub.http import certificates
 
 BODY = random.Random(1).randbytes(3_000_000)
@@ -49,7 +49,7 @@ async def let_the_loop_read():
 
 def download_slowly(folder, response):
     async def download(port, certificate):
-        client, body = outbound.Client(user_agent="test", time_s=60, ca_file=certificate), b""
+        client, body = http_client.Client(user_agent="test", time_s=60, ca_file=certificate), b""
         try:
             async with client.open("GET", f"https://localhost:{port}/") as received:
                 async for piece in received.content.iter_chunked(50_000):

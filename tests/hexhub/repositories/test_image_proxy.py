@@ -11,7 +11,7 @@ import pytest
 from aiohttp import web
 
 from hexhub.errors import NotFound
-from hexhub.outbound import is_public
+from hexhub.outbound.http_client import is_public
 from hexhub.repositories import image_proxy
 from hexhub.repositories.image_proxy import ImageProxy
 

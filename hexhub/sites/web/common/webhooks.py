@@ -7,10 +7,10 @@ from urllib.parse import urlsplit
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub import outbound
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
+from hexhub.outbound import http_client
 from hexhub.sites.shared import webhooks as shared
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -99,7 +99,7 @@ def _check_destination(call: Call, organization: str, url: str) -> None:
     if call.hub.offline:
         raise Invalid({"url": f"This hub is offline. {advice}"})
     is_localhost = host.rstrip(".").rpartition(".")[2] == "localhost"
-    is_private = outbound.is_ip_literal(host) and not outbound.is_public(host)
+    is_private = http_client.is_ip_literal(host) and not http_client.is_public(host)
     if organization and (is_localhost or is_private):
         raise Invalid({"url": f"Organization webhooks cannot reach private hosts. {advice}"})
 

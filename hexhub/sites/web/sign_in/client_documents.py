@@ -11,11 +11,12 @@ from typing import Any
 import msgspec
 from aiohttp import ClientError
 
-from hexhub import __version__, outbound
+from hexhub import __version__
 from hexhub.domain.auth import oauth_clients
 from hexhub.errors import BadRequest
 from hexhub.formats.control_characters import has_controls
 from hexhub.http.call import Call
+from hexhub.outbound import http_client
 from hexhub.schema import OauthClient
 
 SIZE_MAX = 16 * 1024
@@ -43,10 +44,10 @@ async def find(call: Call, address: str, redirect_uri: str) -> OauthClient:
 
 
 async def _document(address: str, ca_file: Path | None = None) -> dict[str, Any]:
-    client = outbound.Client(
+    client = http_client.Client(
         user_agent=f"HexHub/{__version__} (applications)",
         time_s=ASK_S,
-        allowed=outbound.is_public,
+        allowed=http_client.is_public,
         ports=(443,),
         proxy_https_only=True,
         ca_file=ca_file,
@@ -56,7 +57,7 @@ async def _document(address: str, ca_file: Path | None = None) -> dict[str, Any]
         value = msgspec.json.decode(body) if status == 200 else None
     except (
         *(ClientError, OSError, ValueError, msgspec.DecodeError),
-        *(outbound.NotAllowed, outbound.TooLarge),
+        *(http_client.NotAllowed, http_client.TooLarge),
     ):
         value = None
     finally:

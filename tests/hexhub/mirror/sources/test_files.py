@@ -4,9 +4,9 @@ import hashlib
 
 import pytest
 
-from hexhub import outbound
 from hexhub.domain.core import cluster_version, objects
 from hexhub.mirror.sources import files
+from hexhub.outbound import http_client
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.sources.world import with_source
 
@@ -75,8 +75,8 @@ async def test_redirect_to_an_invalid_url_is_the_fault_of_the_origin(world):
     "address", ["169.254.169.254", "fe80::1", "::ffff:169.254.1.1", "fd00:ec2::254", "0.0.0.0"]
 )
 def test_link_local_addresses_are_never_allowed(address):
-    assert not outbound.is_not_link_local(address)
-    assert all(map(outbound.is_not_link_local, ("127.0.0.1", "::1", "10.0.0.1", "2001:db9::1")))
+    assert not http_client.is_not_link_local(address)
+    assert all(map(http_client.is_not_link_local, ("127.0.0.1", "::1", "10.0.0.1", "2001:db9::1")))
 
 
 async def test_hub_is_not_its_own_source_under_any_name(world):

@@ -33,9 +33,9 @@ from aiohttp.resolver import ThreadedResolver
 from cachetools import LRUCache
 from yarl import URL
 
-from hexhub import trust_store
 from hexhub.formats import retry_after
-from hexhub.proxies import proxy_for
+from hexhub.outbound import trust_store
+from hexhub.outbound.proxies import proxy_for
 
 CONNECT_S = 3.0
 REDIRECTS = frozenset({301, 302, 303, 307, 308})

@@ -1,0 +1,1 @@
+"""Connections to other services: the server's HTTP client, proxies and certificate authorities."""
