@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 import click
@@ -22,7 +22,7 @@ MEANT = {"start": "serve", "run": "serve", "up": "serve", "status": "health", "i
 
 
 class _Hexhub(CommandGroup):
-    def sections(self) -> Mapping[str, Iterable[str]]:
+    def sections(self) -> Mapping[str, Mapping[str, str]]:
         return SECTIONS
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

@@ -74,45 +74,75 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
 }
 """The first module has the command (in its COMMANDS), the others add subcommands to it."""
 
-SECTIONS: Mapping[str, tuple[str, ...]] = {
-    "Server": ("serve", "service", "config", "gen-config", "health", "doctor", "cluster"),
-    "Remote administration": ("login", "logout", "whoami"),
-    "Users and access": ("user", "org", "key", "sso", "client", "network"),
-    "Packages": (
-        "package",
-        "publish",
-        "mirror",
-        "upstream",
-        "import",
-        "retention",
-        "quota",
-        "public-key",
-    ),
-    "Supply chain security": (
-        "check",
-        "verify",
-        "advisory",
-        "rules",
-        "policy",
-        "publisher",
-        "issuer",
-        "signing-key",
-    ),
-    "Data and maintenance": (
-        "backup",
-        "takeover",
-        "storage",
-        "tables",
-        "compact",
-        "job",
-        "secret",
-        "audit",
-        "notice",
-    ),
-    "Automation": ("apply", "export", "hook", "mcp"),
-    "Reference": ("help", "man", "completion", "routes", "version"),
+SECTIONS: Mapping[str, Mapping[str, str]] = {
+    "Server": {
+        "serve": "Run a node in the foreground.",
+        "service": "Install the systemd service and rotate its root secret.",
+        "config": "Show, validate and reload settings.",
+        "gen-config": "Generate load balancer, systemd or Compose files.",
+        "health": "Check the health of a node.",
+        "doctor": "Diagnose problems and suggest fixes.",
+        "cluster": "Manage cluster membership and node maintenance.",
+    },
+    "Remote administration": {
+        "login": "Log in to a hub as an administrator.",
+        "logout": "Revoke a login and delete its stored credentials.",
+        "whoami": "Show the hub, user and permission that commands use.",
+    },
+    "Users and access": {
+        "user": "Manage user accounts.",
+        "org": "Manage organizations, members and invitations.",
+        "key": "Manage API keys.",
+        "sso": "Manage single sign-on (SSO) and SCIM.",
+        "client": "Manage OAuth clients.",
+        "network": "Block IP addresses or exempt them from rate limits.",
+    },
+    "Packages": {
+        "package": "Manage packages, approvals and reserved names.",
+        "publish": "Publish a package tarball.",
+        "mirror": "Manage the cache of upstream packages.",
+        "upstream": "Mirror vendor repositories and hex.pm organizations.",
+        "import": "Import packages from another registry or a backup.",
+        "retention": "Manage retention policies for old releases.",
+        "quota": "Manage repository quotas.",
+        "public-key": "Print the registry's public key in PEM format.",
+    },
+    "Supply chain security": {
+        "check": "Check a lock file for vulnerable releases.",
+        "verify": "Verify a tarball's checksum and build provenance.",
+        "advisory": "Import security advisories and accept known risks.",
+        "rules": "Block releases by name, age, advisory or license.",
+        "policy": "Manage signed dependency policies.",
+        "publisher": "Manage trusted publishers (CI without API keys).",
+        "issuer": "Manage OIDC issuers for trusted publishing.",
+        "signing-key": "List and rotate the registry signing key.",
+    },
+    "Data and maintenance": {
+        "backup": "Create, list, verify and restore backups.",
+        "takeover": "Make this hub the owner of its storage and backups.",
+        "storage": "Verify, clean up and migrate object storage.",
+        "tables": "Check and rebuild the database tables.",
+        "compact": "Reclaim unused disk space in the database and Raft log.",
+        "job": "List, follow and stop long-running jobs.",
+        "secret": "Rotate the root secret and repair encrypted values.",
+        "audit": "Export and verify the audit log.",
+        "notice": "Manage the notice that Hex clients display.",
+    },
+    "Automation": {
+        "apply": "Apply configuration files (configuration as code).",
+        "export": "Print the hub's configuration as YAML for `apply`.",
+        "hook": "Manage webhooks.",
+        "mcp": "Run an MCP server over stdio for a coding assistant.",
+    },
+    "Reference": {
+        "help": "Show help for a command.",
+        "man": "Print the man page.",
+        "completion": "Print a shell completion script.",
+        "routes": "List HTTP routes and their required permissions.",
+        "version": "Print the HexHub version.",
+    },
 }
-"""The grouping of commands in `--help` and docs/cli.md."""
+"""The grouping in `--help` and docs/cli.md. It repeats the summaries, so `--help` imports no command."""
 
 EXIT_CODES = {
     0: "success",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 import click
 
@@ -36,18 +36,15 @@ class CommandGroup(click.Group):
         """Return the subcommand with this name or alias, or None."""
         return self.commands.get(cmd_name) or self.commands.get(ALIASES.get(cmd_name, ""))
 
-    def sections(self) -> Mapping[str, Iterable[str]]:
-        """Return the command names to list under each heading of the help."""
-        return {"Commands": sorted(self.commands)}
+    def sections(self) -> Mapping[str, Mapping[str, str]]:
+        """Return the command names and summaries to list under each heading of the help."""
+        visible = {name: each for name, each in sorted(self.commands.items()) if not each.hidden}
+        return {"Commands": {name: help_paragraphs(each)[0] for name, each in visible.items()}}
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the subcommands and their summaries to the help, grouped by section."""
         width = max(map(len, self.commands))  # aligns the summaries across sections
-        for heading, names in self.sections().items():
-            rows = [
-                (name.ljust(width), help_paragraphs(command)[0])
-                for name in names
-                if not (command := self.commands[name]).hidden
-            ]
+        for heading, summaries in self.sections().items():
+            rows = [(name.ljust(width), summary) for name, summary in summaries.items()]
             with formatter.section(heading):
                 formatter.write_dl(rows)

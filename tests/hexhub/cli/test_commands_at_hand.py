@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from importlib import import_module
@@ -24,3 +25,11 @@ def test_a_command_that_asks_a_node_does_not_import_one() -> None:
     asked = "from hexhub.cli import hexhub; hexhub.commands['rules']; " + seen
     done = subprocess.run([sys.executable, "-c", asked], capture_output=True, text=True, check=True)
     assert done.stdout.split() == ["False", "True"]
+
+
+def test_the_root_help_imports_no_command() -> None:
+    command = [sys.executable, "-X", "importtime", "-m", "hexhub", "--help"]
+    imported = subprocess.run(command, capture_output=True, text=True, check=True).stderr
+    subjects = set(re.findall(r"hexhub\.cli\.(\w+)", imported))
+    assert "framework" in subjects
+    assert subjects <= {"common", "framework", "remote"}
