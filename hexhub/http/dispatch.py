@@ -24,9 +24,9 @@ from hexhub.http import (
     stale_permissions,
 )
 from hexhub.http.blobs import Streamed
+from hexhub.http.cache_admission import OnCached, admit
 from hexhub.http.call import Call
 from hexhub.http.request_log import RequestLog
-from hexhub.http.response_cache.cache_admission import OnCached, admit
 from hexhub.http.response_cache.lookup import CacheLookup, new_request_id
 from hexhub.http.response_cache.request_matcher import REQUEST_ID_LENGTHS
 from hexhub.http.routes import Access, Handler, Route, Router

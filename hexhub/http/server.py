@@ -14,9 +14,9 @@ from aiohttp.web import BaseRequest, RequestPayloadError, Server, StreamResponse
 from aiohttp.web_protocol import RequestHandler, _ErrInfo
 
 from hexhub.http import client_workarounds, sendfile
+from hexhub.http.cache_admission import OnCached
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.response_cache import socket_io
-from hexhub.http.response_cache.cache_admission import OnCached
 from hexhub.http.response_cache.framing import Framing
 from hexhub.http.response_cache.lookup import CacheLookup, Hit
 from hexhub.http.response_cache.socket_io import HEAD_S, KEEPALIVE_S, STALL_S
