@@ -148,48 +148,54 @@ def test_scaling_below_the_quorum_is_refused(run, render, installed):
     assert render("{replicas: 1, confirmScaleDown: true}", *existing)
 
 
-READY = {"conditions": [{"type": "Ready", "status": "True"}]}
-RESTART = "{LOG_LEVEL: warning}"
+PAST, FUTURE = "2020-01-01T00:00:00Z", "2100-01-01T00:00:00Z"
+"""Old and recent times. A future one stays recent on a slow machine."""
+READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+RESTART = "url: http://changed"
 
 
-def container(**status):
-    return {"conditions": [{"type": "Ready", "status": "False"}], "containerStatuses": [status]}
+def unready(phase="Running", created=PAST, waiting=None, exited=None):
+    container = {"state": {"waiting": {"reason": waiting}} if waiting else {"running": {}}}
+    if exited:
+        container["lastState"] = {"terminated": {"finishedAt": exited}}
+    status = {"phase": phase, "conditions": [{"type": "Ready", "status": "False"}]}
+    return {
+        "metadata": {"creationTimestamp": created},
+        "status": status | {"containerStatuses": [container]},
+    }
 
 
-@pytest.mark.parametrize(
-    ("voter", "status", "revision", "values", "is_refused"),
-    [
-        (1, container(state={"running": {}}), "a", f"settings: {RESTART}", True),
-        (
-            0,
-            container(state={"waiting": {"reason": "ContainerCreating"}}),
-            "a",
-            "url: http://b",
-            True,
-        ),
-        (0, None, "a", f"settings: {RESTART}", True),
-        (1, None, "a", f"{{settings: {RESTART}, confirmRestart: 7}}", True),
-        (1, None, "a", f"{{settings: {RESTART}, confirmRestart: 1}}", False),
-        (1, None, "a", "readReplicas: {count: 1}", False),
-        (2, None, "a", f"settings: {RESTART}", False),
-        (1, None, "unfinished", f"settings: {RESTART}", False),
-        (1, container(state={"waiting": {"reason": "ErrImagePull"}}), "a", "url: http://b", False),
-        (1, container(lastState={"terminated": {"exitCode": 137}}), "a", "url: http://b", False),
-        (1, {"conditions": [{"type": "", "reason": "Unschedulable"}]}, "a", "url: http://b", False),
-    ],
-)
+ROLLOUTS = {
+    "unready": (1, unready(), "a", RESTART, True),
+    "deleted": (0, None, "a", RESTART, True),
+    "restarting": (0, unready("Pending", FUTURE, "ContainerCreating"), "a", RESTART, True),
+    "crashed long ago": (1, unready(exited=PAST), "a", RESTART, True),
+    "confirmed earlier": (1, None, "a", f"{RESTART}\nconfirmRestart: 7", True),
+    "confirmed": (1, None, "a", f"{RESTART}\nconfirmRestart: 1", False),
+    "no restart": (1, None, "a", "readReplicas: {count: 1}", False),
+    "restarted first": (2, None, "a", RESTART, False),
+    "unfinished rollout": (1, None, "b", RESTART, False),
+    "no image": (1, unready("Pending", FUTURE, "ErrImagePull"), "a", RESTART, False),
+    "failed mount": (1, unready("Pending", PAST, "ContainerCreating"), "a", RESTART, False),
+    "unschedulable": (1, unready() | {"status": {"phase": "Pending"}}, "a", RESTART, False),
+    "crash loop": (1, unready(exited=FUTURE), "a", RESTART, False),
+}
+
+
+@pytest.mark.parametrize("case", ROLLOUTS)
 def test_a_restart_beside_an_unready_voter_is_refused_unless_it_may_be_the_repair(
-    run, render, installed, voter, status, revision, values, is_refused
+    run, render, installed, case
 ):
+    voter, its_pod, revision, values, is_refused = ROLLOUTS[case]
     existing = ("--set", "secrets.existing=vault", *LIVE)
     installed["/api/v1/namespaces/default/secrets/vault"] = {"apiVersion": "v1", "kind": "Secret"}
     voters = render("{}", *existing)["StatefulSet", "hexhub"]
     voters["status"] = {"readyReplicas": 2, "currentRevision": "a", "updateRevision": revision}
     installed["/apis/apps/v1/namespaces/default/statefulsets/hexhub"] = voters
     for number in range(3):
-        if found := status if number == voter else READY:
-            pod = {"apiVersion": "v1", "kind": "Pod", "status": found}
-            installed[f"/api/v1/namespaces/default/pods/hexhub-{number}"] = pod
+        if found := its_pod if number == voter else READY:
+            path = f"/api/v1/namespaces/default/pods/hexhub-{number}"
+            installed[path] = {"apiVersion": "v1", "kind": "Pod"} | found
     template = ("helm", "template", "hexhub", CHART, "--values=-", *existing)
     output = run(*template, stdin=values, code=int(is_refused))
     assert (f"hexhub-{voter} is not ready" in output) == is_refused

@@ -21,18 +21,24 @@ with the highest ordinal, and considers neither the lower ones nor the disruptio
 {{- end -}}
 {{- end }}
 
+{{/* The seconds since a Kubernetes timestamp. A missing one is long ago. */}}
+{{- define "hexhub.secondsSince" -}}
+{{ sub (now | unixEpoch) (. | default "1970-01-01T00:00:00Z" | toDate "2006-01-02T15:04:05Z07:00" | unixEpoch) }}
+{{- end }}
+
 {{/* Refuses that upgrade, unless it may be the repair of the release that made the voter fail. */}}
 {{- define "hexhub.checkRollout" -}}
 {{- with $name := include "hexhub.unreadyVoter" . -}}
 {{- $set := lookup "apps/v1" "StatefulSet" $.Release.Namespace $.Values.name -}}
 {{- $mayRepair := ne (dig "status" "currentRevision" "" $set) (dig "status" "updateRevision" "" $set) -}}
-{{- $status := lookup "v1" "Pod" $.Release.Namespace (splitList " " $name | first) | dig "status" dict -}}
-{{- range $status.conditions -}}
-{{- if eq (.reason | default "") "Unschedulable" }}{{ $mayRepair = true }}{{ end -}}
-{{- end -}}
-{{- range $status.containerStatuses -}}
-{{- $waiting := dig "state" "waiting" "reason" "ContainerCreating" . -}}
-{{- if or (ne $waiting "ContainerCreating") (dig "lastState" "terminated" false .) }}{{ $mayRepair = true }}{{ end -}}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (splitList " " $name | first) -}}
+{{- /* A normal restart is pending for seconds. A crash loop pauses for up to five minutes. */ -}}
+{{- $age := dig "metadata" "creationTimestamp" "" $pod | include "hexhub.secondsSince" | int64 -}}
+{{- if and (eq (dig "status" "phase" "" $pod) "Pending") (gt $age 60) }}{{ $mayRepair = true }}{{ end -}}
+{{- range dig "status" "containerStatuses" list $pod -}}
+{{- $isFailing := ne (dig "state" "waiting" "reason" "ContainerCreating" .) "ContainerCreating" -}}
+{{- $sinceExit := dig "lastState" "terminated" "finishedAt" "" . | include "hexhub.secondsSince" | int64 -}}
+{{- if or $isFailing (lt $sinceExit 600) }}{{ $mayRepair = true }}{{ end -}}
 {{- end -}}
 {{- /* The confirmation names a revision, so that --reuse-values does not carry it over. */ -}}
 {{- if not (or $mayRepair (eq (int $.Values.confirmRestart) $.Release.Revision)) -}}
