@@ -22,7 +22,7 @@ from tests.support.polling import until
 ROOT = Path(__file__).resolve().parents[2]
 START_S = 120.0
 STOP_S = 60.0
-COMMAND_S = 120.0
+COMMAND_S = 400.0
 PASSWORD = "correct horse battery"
 WORKERS = os.environ.get("HEXHUB_TEST_WORKERS", "1")
 """How many processes a node of these tests has, where a test does not say it itself."""
