@@ -183,11 +183,13 @@ def test_slower_tiers_install_their_programs(checkout, machine, tier):
     assert checkout.run("test.sh", tier)[0] == 0
     assert any("buildah mmdebstrap" in each for each in calls(machine))
     assert "python3-venv" in calls(machine)
-    assert calls(machine)[-2] == (
+    *_, tools, python, nginx = calls(machine)
+    assert tools == (
         "gleam minio-server kubernetes-helm kubernetes-client actionlint "
         "kubernetes-server etcd prometheus"
     )
-    assert calls(machine)[-1].startswith("python=3.")
+    assert python.startswith("python=3.")
+    assert nginx == "nginx"
 
 
 @pytest.mark.parametrize("apt_exit", ["0", "100"])
