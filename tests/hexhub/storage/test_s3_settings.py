@@ -134,6 +134,7 @@ async def test_the_startup_check_needs_only_one_object_and_a_listing(s3_server: 
         storage = await S3Storage.connect(replace(bucket, endpoint=address))
         await storage.check()
         await storage.close()
-    assert [method for method, _ in faults.seen] == ["PUT", "GET", "DELETE", "GET", "HEAD"]
+    # The last request queries the versioning state, and may be denied.
+    assert [method for method, _ in faults.seen] == ["PUT", "GET", "DELETE", "GET", "HEAD", "GET"]
     (path,) = {path for _, path in faults.seen[:3]}
     assert path.startswith(f"/{bucket.name}/check-")
