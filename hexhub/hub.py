@@ -47,9 +47,9 @@ from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.lock_check import LockCheck
 from hexhub.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.repositories.registry_key import RegistryKey
-from hexhub.sandbox.inspection import TarballInspector
-from hexhub.sandbox.rendering import Renderer
-from hexhub.sandbox.secret_scan import SecretScanner
+from hexhub.sandbox.inspection.inspector import TarballInspector
+from hexhub.sandbox.rendering.renderer import Renderer
+from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import PUBLIC
 from hexhub.search import Catalogue, DocsSearch
 from hexhub.storage import Storage

@@ -74,9 +74,9 @@ from hexhub.repositories.git_remotes import GitRemotes
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.merged import MergedRepository, ResignedRepositories
 from hexhub.repositories.registry_key import RegistryKey
-from hexhub.sandbox.inspection import TarballInspector
-from hexhub.sandbox.rendering import Renderer
-from hexhub.sandbox.secret_scan import SecretScanner
+from hexhub.sandbox.inspection.inspector import TarballInspector
+from hexhub.sandbox.rendering.renderer import Renderer
+from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import FormerUser, User, schema
 from hexhub.search import Catalogue, DocsSearch
 from hexhub.sites import (

@@ -15,7 +15,7 @@ from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.publishing import secret_scans
 from hexhub.errors import HubError
-from hexhub.sandbox.secret_scan import Finding
+from hexhub.sandbox.secret_scan.scanner import Finding
 from hexhub.schema import Release, SecretFinding, SecretScan
 from hexhub.storage.replica_cache import bulk_reads
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from cluster import Store, View
-    from hexhub.sandbox.secret_scan import Pieces, ScanResult, SecretScanner
+    from hexhub.sandbox.secret_scan.scanner import Pieces, ScanResult, SecretScanner
     from hexhub.storage import Blob, Storage
     from hexhub.tasks.jobs import Progress, Work
 

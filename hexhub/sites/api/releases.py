@@ -19,7 +19,7 @@ from hexhub.formats.tarball import Tarball
 from hexhub.http import bodies, otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sandbox.secret_scan import ScanResult
+from hexhub.sandbox.secret_scan.scanner import ScanResult
 from hexhub.schema import PUBLIC, Package
 from hexhub.sites.api import access, approvals as api_approvals, render, upstream
 from hexhub.sites.api.packages import cache_scope

@@ -13,8 +13,8 @@ from hexhub.errors import Invalid, Malformed
 from hexhub.formats import tarball
 from hexhub.formats.tarball import Tarball
 from hexhub.http.call import Call
-from hexhub.sandbox.inspection import InspectionResult
-from hexhub.sandbox.secret_scan import ScanResult
+from hexhub.sandbox.inspection.inspector import InspectionResult
+from hexhub.sandbox.secret_scan.scanner import ScanResult
 from hexhub.sites.api.pipeline import repository
 from hexhub.storage import Spooled
 

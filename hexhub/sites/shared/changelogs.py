@@ -9,7 +9,7 @@ from markupsafe import Markup
 
 from hexhub.errors import HubError
 from hexhub.http.call import Call
-from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
+from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared import readmes, visibility
 from hexhub.sites.shared.url_quoting import quote_path

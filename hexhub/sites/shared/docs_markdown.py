@@ -7,7 +7,8 @@ import hashlib
 
 from hexhub.errors import NotFound, Unavailable
 from hexhub.http.call import Call
-from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending, docs_entries, docs_text
+from hexhub.sandbox.rendering import docs_entries, docs_text
+from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared import visibility
 from hexhub.storage.unpacked import Pack

@@ -14,7 +14,7 @@ from hexhub.formats import source_text
 from hexhub.formats.control_characters import for_source
 from hexhub.formats.source_text import Text
 from hexhub.http.call import Call
-from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
+from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.storage.unpacked import Pack, PackedFile
 
 FILE_MAX = 300_000

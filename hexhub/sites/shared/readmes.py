@@ -10,7 +10,7 @@ from hexhub.errors import HubError, Unavailable
 from hexhub.formats import source_text
 from hexhub.formats.control_characters import for_markup
 from hexhub.http.call import Call
-from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
+from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared import visibility
 from hexhub.storage.unpacked import Pack, PackedFile

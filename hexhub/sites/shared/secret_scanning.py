@@ -14,7 +14,7 @@ from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.publishing.secret_scans import RunningScan
 from hexhub.errors import Invalid
 from hexhub.hub import Hub
-from hexhub.sandbox.secret_scan import Pieces, ScanResult
+from hexhub.sandbox.secret_scan.scanner import Pieces, ScanResult
 from hexhub.schema import SecretScan
 from hexhub.storage import Spooled
 from hexhub.tasks.secret_scans import with_live_keys, with_result

@@ -15,7 +15,7 @@ from hexhub.formats import source_text
 from hexhub.formats.control_characters import for_source
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
-from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
+from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared import readmes, visibility
 from hexhub.sites.web.common import pages

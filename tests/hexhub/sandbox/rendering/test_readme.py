@@ -7,13 +7,12 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from hexhub.sandbox.rendering import (
+from hexhub.sandbox.rendering import brackets, readme
+from hexhub.sandbox.rendering.renderer import (
     ACCOUNT_WAITING_MAX,
     Renderer,
     RenderLimitExceeded,
     RenderPending,
-    brackets,
-    readme,
 )
 from hexhub.sandbox.worker import CpuStarvation, Worker
 from hexhub.timings import Timings

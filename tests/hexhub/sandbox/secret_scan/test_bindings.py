@@ -6,7 +6,8 @@ import string
 
 import pytest
 
-from hexhub.sandbox.secret_scan import key_candidates, parse_scan_result, process
+from hexhub.sandbox.secret_scan import key_candidates, process
+from hexhub.sandbox.secret_scan.scanner import parse_scan_result
 from hexhub.sandbox.secret_scan.search import WINDOW, FileScanner, Match
 from tests.hexhub.sandbox.secret_scan.test_search import found, token
 from tests.support.packages import tarball

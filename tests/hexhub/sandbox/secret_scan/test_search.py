@@ -8,8 +8,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from hexhub.sandbox.secret_scan import Finding, SecretScanner, process
+from hexhub.sandbox.secret_scan import process
 from hexhub.sandbox.secret_scan.rules import RULES, Rule
+from hexhub.sandbox.secret_scan.scanner import Finding, SecretScanner
 from hexhub.sandbox.secret_scan.search import OVERLAP, WINDOW, FileScanner, Match
 from tests.hexhub.packages import crafted, metadata, package, plain_tar
 from tests.hexhub.sandbox.secret_scan.texts import matching

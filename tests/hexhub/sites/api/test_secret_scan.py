@@ -11,7 +11,7 @@ import pytest
 
 from hexhub.domain.core import mail_queue
 from hexhub.domain.publishing import approvals
-from hexhub.sandbox.secret_scan import ScanResult
+from hexhub.sandbox.secret_scan.scanner import ScanResult
 from hexhub.schema import AuditRecord, Mail
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser

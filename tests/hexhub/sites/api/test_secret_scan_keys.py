@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from hexhub.sandbox.secret_scan import ScanResult
+from hexhub.sandbox.secret_scan.scanner import ScanResult
 from hexhub.tasks.secret_scans import LIVE_KEY
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
