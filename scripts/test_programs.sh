@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 # PROGRAM or PROGRAM:PACKAGE
-APT_PROGRAMS=(git chromium)
+APT_PROGRAMS=(git chromium-headless-shell)
 APT_RELEASE_PROGRAMS=(
   rebar3 nginx haproxy caddy faketime curl jq npm openssl groff:groff-base
   systemd-analyze:systemd ip:iproute2 buildah mmdebstrap mkfs.ext4:e2fsprogs

@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-DEFAULT_TIER = frozenset({"git", "chromium", "mix"})
+DEFAULT_TIER = frozenset({"git", "chromium-headless-shell", "mix"})
 """The programs that scripts/test_programs.sh installs for the default tier."""
 
 FRUGAL_ERLANG = {"ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"}

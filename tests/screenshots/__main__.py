@@ -97,7 +97,7 @@ async def run(clones: Path, only: list[str], serve: bool) -> None:
             rule = f"--host-resolver-rules=MAP {filling.HOST}:443 127.0.0.1:{port}"
             async with async_playwright() as playwright:
                 browser = await playwright.chromium.launch(
-                    executable_path=str(CHROMIUM), args=[*FLAGS, rule]
+                    executable_path=CHROMIUM, args=[*FLAGS, rule]
                 )
                 for picture in PICTURES:
                     if not only or picture.name in only:

@@ -10,6 +10,7 @@ import pytest
 from tests import programs
 from tests.scripts.checkout import Checkout
 
+BROWSER = "chromium-headless-shell"
 RAN = "pytest ran:-m pytest -n 4 --dist loadfile --no-loadscope-reorder --max-worker-restart 1"
 FETCH_UV = "-m pip install --retries 0 --timeout 15 uv"
 
@@ -19,7 +20,7 @@ def checkout(tmp_path: Path) -> Checkout:
     copy = Checkout(tmp_path)
     copy.put_on_path("python3.11")
     copy.environ["DPKG_ROOT"] = str(tmp_path / "machine")
-    for program in ("rebar3", "chromium", "nginx", "haproxy", "caddy", "faketime"):
+    for program in ("rebar3", BROWSER, "nginx", "haproxy", "caddy", "faketime"):
         copy.put_on_path(program)
     for program in ("curl", "git", "jq", "npm", "openssl", "groff", "systemd-analyze", "ip"):
         copy.put_on_path(program)
@@ -71,10 +72,10 @@ def test_the_system_python_is_preferred_unless_another_is_named(
 def test_a_missing_client_that_cannot_be_installed_does_not_stop_the_tests(
     checkout: Checkout,
 ) -> None:
-    (checkout.bin / "chromium").unlink()
+    (checkout.bin / BROWSER).unlink()
     code, output, errors = checkout.run("test.sh")
     assert (code, output) == (0, f"{RAN}\n")
-    assert "need chromium (Debian, Ubuntu: apt install chromium)" in errors
+    assert f"need {BROWSER} (Debian, Ubuntu: apt install {BROWSER})" in errors
     assert "some tests need elixir" in errors
     assert "current Hex" not in errors
     code, _, errors = checkout.run("test.sh", "--release")

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import json
+import shutil
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import pytest
 from playwright.sync_api import Browser, BrowserContext, Page, expect, sync_playwright
 
 from tests.end_to_end.browser import content
-from tests.programs import cannot
+from tests.programs import not_installed
 from tests.support.node import PASSWORD, RunningNode
 
-CHROMIUM = Path("/usr/bin/chromium")
+CHROMIUM = shutil.which("chromium-headless-shell") or shutil.which("chromium")
+"""Both have the same engine. The full browser's windows and tabs triple the CPU time of a test."""
 FLAGS = [
     "--headless",
     "--no-sandbox",
@@ -35,10 +36,10 @@ expect.set_options(timeout=PATIENCE_MS)
 @pytest.fixture(scope="package")
 def chromium() -> Iterator[Browser]:
     """The browser. Where there is none the tests are skipped, or fail when CI=true."""
-    if not CHROMIUM.exists():
-        cannot("chromium is not installed")
+    if CHROMIUM is None:
+        not_installed("chromium-headless-shell")
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=str(CHROMIUM), args=FLAGS)
+        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
         yield browser
         browser.close()
 
