@@ -12,6 +12,7 @@ import pytest
 from tests import iris
 from tests.cluster.chaos.nets import may_make_namespaces
 from tests.end_to_end.mix import require_mix
+from tests.support import run_directory
 
 pytest_plugins = ["tests.tiers"]
 
@@ -24,6 +25,7 @@ _stderr = pytest.StashKey[int]()
 
 def pytest_configure(config: pytest.Config) -> None:
     config.stash[_stderr] = os.dup(2)  # while it is not yet captured
+    run_directory.path()  # before the workers start
 
 
 @pytest.hookimpl(wrapper=True)

@@ -23,6 +23,7 @@ from tests.end_to_end.mix import mix_home
 from tests.programs import FRUGAL_ERLANG
 from tests.support.node import ROOT, Output, run
 from tests.support.own_network import with_hosts
+from tests.support.source_copy import copy_source
 
 TIMEOUT_S = 120.0
 
@@ -40,8 +41,7 @@ class Checkout:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        for name in ("hexhub", "cluster", "scripts"):
-            shutil.copytree(ROOT / name, root / name, ignore=shutil.ignore_patterns("__pycache__"))
+        copy_source(root, "hexhub", "cluster", "scripts")
         binaries = root / ".venv" / "bin"
         binaries.mkdir(parents=True)
         for name, arguments in (("python", '"$@"'), ("hexhub", '-m hexhub "$@"')):

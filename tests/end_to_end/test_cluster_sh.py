@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -17,8 +16,9 @@ import pytest
 
 from tests.end_to_end.clean import mark_installed
 from tests.ports import free_ports
-from tests.support.node import PASSWORD, ROOT
+from tests.support.node import PASSWORD
 from tests.support.polling import until
+from tests.support.source_copy import copy_source
 
 NAMES = ("hex_hub1", "hex_hub2", "hex_hub3")
 COMMAND_S = 120.0
@@ -86,9 +86,7 @@ def script(path: Path, line: str) -> None:
 @pytest.fixture
 def checkout(tmp_path: Path) -> Iterator[Checkout]:
     root = tmp_path / "hub"
-    for part in ("cluster", "hexhub", "scripts"):
-        ignored = shutil.ignore_patterns("__pycache__")
-        shutil.copytree(ROOT / part, root / part, ignore=ignored)
+    copy_source(root, "cluster", "hexhub", "scripts")
     (root / ".venv" / "bin").mkdir(parents=True)
     python = f"exec {sys.executable}"
     script(root / ".venv" / "bin" / "python", f'{python} "$@"')

@@ -147,7 +147,9 @@ class RunningNode:
         with self.log.open("ab") as log, open(os.devnull, "rb") as nothing:
             if nursery.may_copy(self.root, self.environment):
                 streams = nothing.fileno(), log.fileno(), log.fileno()
-                self.process = nursery.start(["serve"], self.environment, streams, **self.copied)
+                self.process = nursery.start(
+                    ["serve"], self.environment, streams, root=self.root, **self.copied
+                )
             else:
                 self.process = subprocess.Popen(
                     [sys.executable, *self.program, "serve"],
@@ -212,7 +214,7 @@ class RunningNode:
     def try_command(self, *arguments: str, stdin: str | None = None) -> Output:
         """Run `hexhub ARGUMENTS` against this node."""
         if nursery.may_copy(self.root, self.environment):
-            done = nursery.finished(arguments, self.environment, stdin or "", COMMAND_S)
+            done = nursery.finished(arguments, self.environment, stdin or "", COMMAND_S, self.root)
             return Output(*done)
         command = [sys.executable, "-m", "hexhub", *arguments]
         return run(command, cwd=self.root, environment=self.environment, stdin=stdin)

@@ -2,8 +2,8 @@
 
 Importing takes longer than all else that a start or a command does, and the tests make hundreds.
 Copies share a hash seed, so members of a cluster, which must agree whatever theirs are, come from
-different nurseries. Nodes of another checkout begin anew, and all where the system or this Python
-cannot wait for a process by its descriptor.
+different nurseries. An earlier release has one nursery. Nodes of any other checkout begin anew, and
+all where the system or this Python cannot wait for a process by its descriptor.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ import importlib
 import json
 import math
 import os
+import pkgutil
+import runpy
 import select
 import signal
 import socket
@@ -24,16 +26,18 @@ import threading
 import time
 import traceback
 from collections.abc import Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 CODE = struct.Struct("!i")
-PRELOADED = ("uvloop", "hexhub.node.serving", "hexhub.telemetry.logs")
 ABOUT_PYTHON = ("LD_", "PYTHON", "MALLOC_")
 """Variables that count before a program begins."""
+
+read_only_roots = {ROOT}
+"""The checkouts whose code does not change after a nursery has imported it."""
 
 
 def _namespaces() -> list[str]:
@@ -96,7 +100,7 @@ class Started:
 def may_copy(root: Path, environment: Mapping[str, str]) -> bool:
     """Whether a copy is the same as a process that begins anew."""
     return (
-        root == ROOT
+        root in read_only_roots
         and hasattr(os, "pidfd_open")
         and _namespaces() == NAMESPACES
         and not any(name.startswith(ABOUT_PYTHON) for name in environment)
@@ -108,16 +112,17 @@ def start(
     environment: Mapping[str, str],
     streams: tuple[int, int, int],
     *,
+    root: Path = ROOT,
     nursery: int = 0,
     show_seconds: float = 0.0,
     prepare: str = "",
 ) -> Started:
-    """Run `hexhub ARGUMENTS` in the checkout; `show_seconds` as in members.PATIENT.
+    """Run `hexhub ARGUMENTS` in the checkout `root`; `show_seconds` as in members.PATIENT.
 
     `prepare` names a module whose `install` function runs in the new process first.
     """
     with _one_at_a_time:
-        way = _nursery(nursery)
+        way = _nursery(root, nursery if root == ROOT else 0)
     ended, end = os.pipe()
     try:
         job = json.dumps([list(arguments), dict(environment), show_seconds, prepare]).encode()
@@ -131,13 +136,18 @@ def start(
 
 
 def finished(
-    arguments: Sequence[str], environment: Mapping[str, str], stdin: str, timeout_s: float
+    arguments: Sequence[str],
+    environment: Mapping[str, str],
+    stdin: str,
+    timeout_s: float,
+    root: Path = ROOT,
 ) -> tuple[int, str, str]:
     """Run a command to its end: its exit code and both streams."""
     with TemporaryFile() as given, TemporaryFile() as out, TemporaryFile() as errors:
         given.write(stdin.encode())
         given.seek(0)
-        process = start(arguments, environment, (given.fileno(), out.fileno(), errors.fileno()))
+        streams = given.fileno(), out.fileno(), errors.fileno()
+        process = start(arguments, environment, streams, root=root)
         try:
             code = process.wait(timeout_s)
         except subprocess.TimeoutExpired:
@@ -152,15 +162,15 @@ def finished(
 
 
 @cache
-def _nursery(number: int) -> socket.socket:
+def _nursery(root: Path, number: int) -> socket.socket:
     """The way to the process of this number that is copied. It does not outlive the test process."""
     ours, theirs = socket.socketpair()
-    command = [sys.executable, "-m", "tests.support.nursery", str(theirs.fileno())]
+    command = [sys.executable, __file__, str(theirs.fileno())]
     environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}
     nothing = subprocess.DEVNULL
     process = subprocess.Popen(
         command,
-        cwd=ROOT,
+        cwd=root,
         env=environment,
         pass_fds=[theirs.fileno()],
         stdin=nothing,
@@ -217,17 +227,32 @@ def _next_job(way: socket.socket) -> Any:
             way.sendall(CODE.pack(pid))
 
 
+def _preload() -> None:
+    """Import the server and all commands."""
+    from hexhub import cli
+
+    is_first_release = Path("hexhub/serving.py").exists()
+    for name in ("uvloop", "hexhub.serving" if is_first_release else "hexhub.node.serving"):
+        importlib.import_module(name)
+    for module in pkgutil.walk_packages(cli.__path__, "hexhub.cli."):
+        importlib.import_module(module.name)
+
+
+def _use_cheap_password_hashes() -> None:
+    """A real hash takes as long as a node's start. Nodes that begin anew still compute them."""
+    from hexhub import passwords
+
+    cheap = {"time_cost": 1, "memory_cost": 8, "parallelism": 1}
+    passwords.PasswordHasher = partial(passwords.PasswordHasher, **cheap)
+
+
 def _main() -> None:
     gc.disable()  # imports make no garbage
+    sys.path[0] = os.getcwd()  # as with `python -m hexhub`
     from cluster import store
-    from hexhub.cli import main
-    from hexhub.cli.framework import commands
 
-    for name in PRELOADED:
-        __import__(name)
-    for modules in commands.COMMAND_MODULES.values():
-        for name in modules:
-            __import__(f"hexhub.cli.{name}")
+    _preload()
+    _use_cheap_password_hashes()
     gc.freeze()
     gc.enable()
     # The inherited number may be above 1023, which `select` refuses. A duplicate gets the lowest.
@@ -239,14 +264,14 @@ def _main() -> None:
         if prepare:
             importlib.import_module(prepare).install()
         if show_seconds:
-            store.VISIBILITY_SECONDS = show_seconds  # type: ignore[misc]
+            store.VISIBILITY_SECONDS = store.SHOW_SECONDS = show_seconds  # the latter in 0.1.0
         os.environ.clear()
         os.environ.update(environment)
         time.tzset()
         sys.argv = ["hexhub", *arguments]
         code = 0
         try:
-            main()
+            runpy.run_module("hexhub", run_name="__main__")
         except SystemExit as ended:
             code = ended.code if isinstance(ended.code, int) else int(ended.code is not None)
         except Exception:

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import re
-import shutil
 from pathlib import Path
 
 from hexhub.schema import schema
-from tests.support.node import ROOT
+from tests.support.source_copy import copy_source
 
 NUMBERS = {
     "cluster/journal.py": r"^FORMAT = (\d+)$",
@@ -23,8 +22,7 @@ NUMBERS = {
 
 def raise_numbers(folder: Path) -> Path:
     """A copy of the program that writes every format one number higher."""
-    for part in ("cluster", "hexhub"):
-        shutil.copytree(ROOT / part, folder / part, ignore=shutil.ignore_patterns("__pycache__"))
+    copy_source(folder, "cluster", "hexhub")
     for path, number in NUMBERS.items():
         file = folder / path
         text, count = re.subn(number, _one_higher, file.read_text(), flags=re.MULTILINE)

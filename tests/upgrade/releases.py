@@ -1,14 +1,12 @@
 """The source code of earlier releases, from the Git history."""
 
-import atexit
-import shutil
+import fcntl
 import subprocess
 import sys
-import tempfile
 from functools import cache
-from pathlib import Path
 
 from tests.programs import cannot
+from tests.support import nursery, run_directory
 from tests.support.node import ROOT
 
 FIRST = "786dbe0b16cca50f6c3f1719a7b7f1ea54e4a18f"
@@ -28,14 +26,23 @@ ALL = {"first": FIRST, "second": SECOND, "third": THIRD, "fourth": FOURTH, "prev
 def check_out(commit):
     """Return a folder with the code of a release, without its tests. Do not modify it.
 
-    All tests of a process share the folder, so Python compiles each module only once.
+    All processes of a test run share the folder, so Python compiles each module only once.
     """
+    folder = run_directory.path() / f"hexhub-{commit[:8]}"
+    with folder.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not folder.exists():
+            _extract(commit, folder.with_suffix(".partial")).rename(folder)
+    nursery.read_only_roots.add(folder)
+    return folder
+
+
+def _extract(commit, folder):
     command = ["git", "archive", commit, "--", ".", ":!tests"]
     archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
         cannot(f"this clone does not contain commit {commit}")
-    folder = Path(tempfile.mkdtemp(prefix=f"hexhub-{commit[:8]}-"))
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    folder.mkdir(exist_ok=True)
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
     if sys.version_info < (3, 11, 5):
         _work_around_python_bug(folder / "hexhub/formats/lockfile.py")
