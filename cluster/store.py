@@ -176,6 +176,8 @@ class Store:
         self.revocation_rules: Mapping[type[Record], Callable[[Any, Any], bool]] = {}
         """Tables that grant access. A transaction waits like `revoke` when it deletes one of their
         rows, or updates one so that the table's rule returns true for (old row, new row)."""
+        self.check_writes: Callable[[Transaction], None] = lambda transaction: None
+        """Runs in every transaction, after its work. It may read, and raise to reject the writes."""
         self.members: Callable[[], tuple[Member, ...]] = tuple
         self._queue: deque[_PendingProposal] = deque()
         self._queue_bytes = 0
@@ -458,6 +460,7 @@ class Store:
         """Run `work` once. Returns ((result, is revocation), commit command or None)."""
         with Transaction(self._state.read, self.schema, self.members) as transaction:
             result = work(transaction, *args, **kwargs)
+            self.check_writes(transaction)
             revocation = transaction.is_revocation(self.revocation_rules)
             return (result, revocation), transaction.commit()
 

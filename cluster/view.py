@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from itertools import islice
 from types import TracebackType
 from typing import Any, Final, Protocol
@@ -367,16 +367,21 @@ class Transaction(View):
         """Whether this transaction is marked, or matches `Store.revocation_rules`."""
         if self._revocation:
             return True
+        return any(
+            old is not None and (new is None or rules[type(old)](old, new))
+            for old, new in self.changed_rows(rules)
+        )
+
+    def changed_rows(self, tables: Container[type[Record]]) -> Iterator[tuple[Any, Any]]:
+        """Yield (old row, new row) for each write to these tables, with None for an absent row.
+
+        Inspecting a write does not count as a read, so it adds no conflict.
+        """
         for key, put in self._writes.by_key.items():
-            rule = rules.get(put.table.record)
-            # Read past `_get`: classifying a write must not add a conflict.
-            if rule is None or (row := self._rows.get(key)) is None:
-                continue
-            if put.record is None or rule(
-                put.table.decode(state_machine.record_of(row)), put.record
-            ):
-                return True
-        return False
+            if put.table.record in tables:
+                row = self._rows.get(key)
+                old = None if row is None else put.table.decode(state_machine.record_of(row))
+                yield old, put.record
 
     def writes(self) -> tuple[log_entries.Write, ...]:
         """The buffered row writes of this transaction, with their index keys."""

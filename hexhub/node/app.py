@@ -27,6 +27,7 @@ from hexhub.domain.accounts import first_run_tokens, users
 from hexhub.domain.auth import revocations
 from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.operations import secret_rotation
 from hexhub.errors import CannotStart, Invalid, NotFound
 from hexhub.formats import sealed
 from hexhub.formats.access_token import TokenKey
@@ -334,6 +335,7 @@ async def _open_tables(
     keyring.require_same_secret_to_join(node, root)
     node.store.around = tracing.span
     node.store.revocation_rules = revocations.RULES
+    node.store.check_writes = partial(secret_rotation.reject_stale_values, root)
     node.store.on_revoked = lambda index: stale_permissions.record_lagging_members(
         node.stale_members(index)
     )

@@ -238,6 +238,24 @@ async def test_a_revocation_waits_for_the_other_members(node: Node, method: str)
         assert len(waits) == (is_revocation or method == "revoke")
 
 
+@pytest.mark.parametrize("method", ["transact", "transact_in_thread", "revoke"])
+async def test_check_writes_inspects_and_rejects_changed_rows(node: Node, method: str) -> None:
+    seen, write = [], getattr(node.store, method)
+
+    def reject_negative_values(tx):
+        for old, new in tx.changed_rows({Counter}):
+            seen.append((old and old.value, new and new.value))
+            if new and new.value < 0:
+                raise ValueError("negative")
+
+    node.store.check_writes = reject_negative_values
+    await write(lambda tx: tx.put(Counter(name="c", value=1)))
+    with pytest.raises(ValueError, match="negative"):
+        await write(lambda tx: tx.put(Counter(name="c", value=-1)))
+    await write(lambda tx: tx.delete(Counter(name="c")))
+    assert seen == [(None, 1), (1, -1), (1, None)]
+
+
 async def test_work_that_always_loses_ends_in_a_conflict(node: Node) -> None:
     AlwaysFirst(node)
     with pytest.raises(Conflict, match="increment"):

@@ -7,17 +7,10 @@ and rotations written by earlier releases.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import update_wrapper
-from typing import Concatenate, ParamSpec, TypeVar
-
-from cluster import Transaction, View
+from cluster import View
 from hexhub.domain.core import settings
 from hexhub.errors import Malformed, Unavailable
 from hexhub.formats import sealed
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class StaleRootSecret(Unavailable):
@@ -51,16 +44,3 @@ def require_current(view: View, root: bytes) -> None:
     """
     if not is_current(view, root):
         raise StaleRootSecret
-
-
-def guarded(
-    root: bytes, work: Callable[Concatenate[Transaction, P], T]
-) -> Callable[Concatenate[Transaction, P], T]:
-    """Wrap a transaction that stores values encrypted with `root`, to refuse a stale secret."""
-
-    def run(tx: Transaction, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        require_current(tx, root)
-        return work(tx, *args, **kwargs)
-
-    update_wrapper(run, work)
-    return run

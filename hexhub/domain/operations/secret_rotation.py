@@ -56,6 +56,24 @@ TABLES = (
     EncryptedTable(NamedUpstream, ("name",), ("auth_key",), upstreams.PURPOSE),
 )
 RowKey = tuple[EncryptedTable, tuple[str, ...]]
+_BY_RECORD = {table.record: table for table in TABLES}
+
+
+def reject_stale_values(root: bytes, tx: Transaction) -> None:
+    """Raise StaleRootSecret if a transaction adds a value encrypted with a rotated `root`.
+
+    The store runs this for every transaction, with this node's root secret. A rotation writes
+    values of another secret, and other writers may retain the values that a row already has.
+    """
+    for old, new in tx.changed_rows(_BY_RECORD):
+        if new is None:
+            continue
+        table = _BY_RECORD[type(new)]
+        added = set(table.values(new)).difference(table.values(old) if old else ())
+        if added and not encryption.is_current(tx, root):
+            key = table.encryption_key(root)
+            if any(encryption.decrypt(key, table.purpose, value) is not None for value in added):
+                raise encryption.StaleRootSecret
 
 
 def unreadable(view: View, root: bytes) -> Iterator[tuple[EncryptedTable, Record]]:

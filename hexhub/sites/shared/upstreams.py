@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 
 import msgspec
 
-from hexhub.domain.core import encryption
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import upstreams
 from hexhub.domain.operations.upstreams import Edit
@@ -52,16 +51,14 @@ async def add(hub: Hub, origin: Origin, name: str, request: Request) -> Outcome:
     if not request.public_key and not request.fingerprint:
         raise Invalid({"fingerprint": "is required, unless the public key is supplied"})
     edit, outcome = await _prepare(hub, name, None, request)
-    work = encryption.guarded(hub.keys.root, upstreams.add)
-    await hub.store.transact(work, origin, name, edit, hub.now())
+    await hub.store.transact(upstreams.add, origin, name, edit, hub.now())
     return outcome
 
 
 async def change(hub: Hub, origin: Origin, name: str, request: Request) -> Outcome:
     """Test an upstream's new settings and store them. Raises Invalid, NotFound."""
     edit, outcome = await _prepare(hub, name, require(hub, name), request)
-    work = encryption.guarded(hub.keys.root, upstreams.change)
-    await hub.store.transact(work, origin, name, edit, hub.now())
+    await hub.store.transact(upstreams.change, origin, name, edit, hub.now())
     return outcome
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import secrets
 
-from hexhub.domain.core import encryption
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Invalid
@@ -44,7 +43,7 @@ async def add(
     secret = box.make()
     kept = (box.seal(str(url).encode()), box.seal(secret))
     row = await call.hub.store.transact(
-        encryption.guarded(call.hub.keys.root, webhooks.add),
+        webhooks.add,
         origin,
         organization,
         url,
@@ -62,12 +61,7 @@ async def rotate_secret(call: Call, origin: Origin, organization: str, id: str) 
     secret = box.make()
     kept = box.seal(secret)
     row = await call.hub.store.transact(
-        encryption.guarded(call.hub.keys.root, webhooks.change),
-        origin,
-        organization,
-        id,
-        call.now,
-        secret=kept,
+        webhooks.change, origin, organization, id, call.now, secret=kept
     )
     return row, webhooks_signature.encode_secret(secret)
 

@@ -8,7 +8,6 @@ from aiohttp.web import Response, StreamResponse
 
 from cluster import Transaction
 from hexhub.domain.accounts import sessions
-from hexhub.domain.core import encryption
 from hexhub.domain.sso import identities, managed_accounts, providers, removed_groups, scim
 from hexhub.errors import Errors, Invalid, MemberTooOld, NotFound
 from hexhub.http.call import Call
@@ -60,7 +59,7 @@ async def record_sign_in(call: Call, person: ProviderUser, username: str) -> boo
         )
         return is_open
 
-    is_open = await hub.store.transact(encryption.guarded(hub.keys.root, note))
+    is_open = await hub.store.transact(note)
     if is_open:
         await sso_group_roles.apply_sso_groups(
             hub.store, hub.auth.sso.failures, username, person.groups, call.now
@@ -74,7 +73,7 @@ async def link_provisioned_account(call: Call, person: ProviderUser) -> Identity
         if scim.pending_account(view, person.issuer, person.directory_id) is None:
             return None
     return await call.hub.store.transact(
-        encryption.guarded(call.hub.keys.root, scim.link),
+        scim.link,
         call.origin,
         person.issuer,
         person.subject,
@@ -118,7 +117,7 @@ async def _create(
     hub, person = call.hub, newcomer.person
     proved = person.address_verified and address == person.address
     user = await hub.store.transact(
-        encryption.guarded(hub.keys.root, identities.create_account),
+        identities.create_account,
         call.origin,
         person.issuer,
         person.subject,
@@ -216,7 +215,7 @@ async def link(call: Call) -> StreamResponse:
     person = newcomer.person
     try:
         await call.hub.store.transact(
-            encryption.guarded(call.hub.keys.root, identities.link),
+            identities.link,
             call.origin,
             user.username,
             person.issuer,

@@ -10,7 +10,6 @@ from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup
 
 from hexhub.domain.accounts import two_factor
-from hexhub.domain.core import encryption
 from hexhub.errors import TooManyRequests
 from hexhub.formats import one_time_password, sealed
 from hexhub.http import otp
@@ -57,9 +56,7 @@ async def begin(call: Call) -> StreamResponse:
     wrapped = sealed.wrap(
         call.hub.keys.sealing_key, otp.PURPOSE, secret, nonce, store.schema_number
     )
-    await store.transact(
-        encryption.guarded(call.hub.keys.root, two_factor.begin), user.username, wrapped, call.now
-    )
+    await store.transact(two_factor.begin, user.username, wrapped, call.now)
     return pages.redirect("/dashboard/security/setup")
 
 

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import os
+from datetime import datetime
+from typing import get_origin
 
+import msgspec
 import pytest
 
 from cluster import Transaction
 from hexhub.backup import reencryption
+from hexhub.domain.core.encryption import StaleRootSecret
 from hexhub.domain.operations import secret_rotation
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Malformed
@@ -33,6 +37,40 @@ async def test_webhooks_go_on_under_another_root(hub: TestHub) -> None:
     assert opened == [b"https://example.org/in", SECRET]
     with pytest.raises(Malformed):
         sealed.unwrap(hub.hub.keys.sealing_key, webhooks.PURPOSE, row.url)
+
+
+def row_with(table, field, root, now):
+    """A row of the table whose only encrypted value is in `field`, if the others are optional."""
+    value = sealed.wrap(table.encryption_key(root), table.purpose, b"secret", os.urandom(12))
+    types = {each.name: each for each in msgspec.structs.fields(table.record)}
+    examples = {str: "a", datetime: now, bytes: b""}
+    values = {name: examples.get(each.type, ()) for name, each in types.items() if each.required}
+    values[field] = (value,) if get_origin(types[field].type) is tuple else value
+    return table.record(**values)
+
+
+@pytest.mark.parametrize(
+    ("table", "field"),
+    [
+        pytest.param(table, field, id=f"{table.record.__name__}.{field}")
+        for table in secret_rotation.TABLES
+        for field in table.fields
+    ],
+)
+async def test_no_transaction_stores_a_value_of_a_rotated_secret(hub, table, field):
+    store, old, new, now = hub.hub.store, hub.hub.keys.root, os.urandom(32), hub.hub.now()
+    await store.transact(Transaction.put, row_with(table, field, old, now))
+    await reencryption.rotate(store, old, new)
+
+    with pytest.raises(StaleRootSecret):
+        await store.transact(Transaction.put, row_with(table, field, old, now))
+
+    with store.view() as view:
+        (row,) = view.scan(table.record)
+    key = table.encryption_key(new)
+    assert [sealed.unwrap(key, table.purpose, v) for v in table.values(row) if v] == [b"secret"]
+    await store.transact(Transaction.put, msgspec.structs.replace(row, created_at=now + hub.minute))
+    await store.transact(Transaction.delete, row)
 
 
 async def test_many_small_rows_stay_below_half_the_transaction_limit(hub: TestHub) -> None:
