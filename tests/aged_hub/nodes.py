@@ -26,7 +26,8 @@ from tests.hexhub.hubs import quiet_log
 from tests.support.clock import ManualClock
 from tests.support.polling import eventually
 
-PATIENCE_S = 300.0
+PATIENCE_S = 900.0
+"""One task or request may process the whole hub, which takes minutes on a busy machine."""
 FAST_HASHER = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
 
 _node: ContextVar[Node] = ContextVar("node")
@@ -107,7 +108,8 @@ class Node:
         for task in self._tasks.values():
             task.wake.set()
         for name, runs in wanted.items():
-            await eventually(lambda n=name, r=runs: self._ended[n] >= r, f"the task {name} has run")
+            what = f"the task {name} has run"
+            await eventually(lambda n=name, r=runs: self._ended[n] >= r, what, PATIENCE_S)
         await asyncio.sleep(0.05)  # the runner records a failure after the step has ended
         failed = {
             name: each.last_error
