@@ -2,6 +2,10 @@
 
 Expiry times, schedules and backoffs use it, so that a test can advance time instead of waiting.
 A duration that is only measured, such as a latency or a time slice, uses `time.perf_counter`.
+
+The system time remains where it is compared with something outside the hub: file times, S3's
+timestamps, and the read lease that reader processes share. The store has its own timers. The event
+loop's time measures the deadlines of a request, and spaces out fencing tokens.
 """
 
 from __future__ import annotations

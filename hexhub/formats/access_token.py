@@ -1,4 +1,8 @@
-"""Access and refresh tokens: JWTs signed with ES256. Clients treat them as opaque."""
+"""Access and refresh tokens: JWTs signed with ES256. Clients treat them as opaque.
+
+The signing key is derived from the root secret, so every node can verify a token. The token's row,
+found by ID, determines revocation and permissions.
+"""
 
 from __future__ import annotations
 

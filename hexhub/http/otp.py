@@ -1,4 +1,8 @@
-"""Verifies two-factor authentication codes sent to the API in `x-hex-otp`."""
+"""Verifies two-factor authentication codes sent to the API in `x-hex-otp`.
+
+Unlike a sign-in, the API accepts a code repeatedly within its window, because one `mix hex.publish`
+sends it three times.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 Paths are matched segment by segment after empty segments are dropped, so that `//packages/x` and
 `/packages/x/` are `/packages/x` without a redirect, which would crash Hex.
 A known path with an unsupported method returns 404, never 405.
+
+aiohttp's router is not used. It returns 405, redirects, and sends `100 Continue` before the handler
+runs. Each of these breaks a client.
 """
 
 from __future__ import annotations

@@ -2,7 +2,8 @@
 
 Erlang's HTTP client, used by mix and rebar3, retries on a value below 100 s, before OTP 28.4
 indefinitely. It receives no header instead of a higher value, and prints the message. Clients
-therefore wait for an election, and report a longer outage instead of hanging.
+therefore wait for an election, and report a longer outage instead of hanging. After 20 s of
+failures, the value becomes 120 s. OTP 28.4 and later would wait for any value.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Recent SSO sign-in failures, for the administration page.
 
 Each node buffers its failures and replicates them every few seconds. Every node can then show all
-of them, without a Raft write per failure.
+of them, without a Raft write per failure. That matters because anonymous users can cause them.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ An object is stored before its row is written. Rows are written in batches short
 Until then, and while the cluster rejects writes, this node serves them from memory.
 
 An index sees only its upstream's rows, and its callers see paths instead of row keys.
+
+The rows are in the table `kept`. A write names the copy that it replaces. If another node replaced
+that copy first, the later download wins.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Rendezvous hashing over the reachable voters selects that member, so no consensus is needed. This
 is only an optimization: if the member does not respond, the others fetch the file themselves.
+
+A reply includes a small file's content, which the requester checks against the row's checksum and
+stores. Rows are replicated, and the remaining members copy the content.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ A fresh file is served immediately. A recently expired file is served immediatel
 the background. An older file is revalidated first, but served stale if the upstream is slow or
 fails. A file that the signed lists confirm counts as fresh. A fetch continues when its clients
 disconnect.
+
+Waiting requests are bounded in number and time, and failures are cached for a few seconds.
+Revalidation times are local to each node, because replicating them would fill the Raft log.
 """
 
 from __future__ import annotations

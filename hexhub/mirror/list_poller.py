@@ -3,6 +3,11 @@
 Every node polls, but through `FetchCoordinator`, so one member sends the requests for each list.
 No leader or quorum is needed. Each node verifies the lists and compares packages itself. When the
 lists stop arriving or are rejected, they expire, and packages are revalidated on use again.
+
+The lists confirm a package for less than an hour, and it stays in the response cache while polls
+succeed. Each poll invalidates the packages whose entries changed or reached that age, then stores
+its time in a shared word that extends the remaining responses. If polling stops, they expire in
+every process.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Keeps one `Mirror` open for each named upstream, and replaces it when the upstream changes."""
+"""Keeps one `Mirror` open for each named upstream, and replaces it when the upstream changes.
+
+Each upstream is a row, and a change of its URL or a key replaces its `Mirror`. Upstreams and
+organizations share one namespace. `permissions.governing_repository` maps an upstream's name to the
+organization whose permissions apply.
+"""
 
 from __future__ import annotations
 

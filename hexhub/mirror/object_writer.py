@@ -1,4 +1,7 @@
-"""Stores small downloaded files in batches, which share one sync and one check of the policy."""
+"""Stores small downloaded files in batches, which share one sync and one check of the policy.
+
+Until they are stored, files are served from memory, up to 24 MiB.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 Reading is the only path to a record. A package that an earlier release or another member cached
 therefore needs no migration, and a package that the hub never used has no record.
+
+Every read merges the cached entry and list with the stored records, and stores what changed.
 """
 
 from __future__ import annotations

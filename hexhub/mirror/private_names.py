@@ -1,4 +1,8 @@
-"""Compares local names with the upstream's name list, so that no private name is sent upstream."""
+"""Compares local names with the upstream's name list, so that no private name is sent upstream.
+
+The transaction that deletes a package writes a `FormerName`. This module recovers the names that
+earlier releases deleted from the audit log.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Fetches upstream packages with their facts, and determines the status of a release."""
+"""Fetches upstream packages with their facts, and determines the status of a release.
+
+Beyond a verdict, a release can be absent, withheld or undetermined. It is undetermined if the
+upstream stopped serving it while the lists are unavailable. `test_release_states.py` checks every
+access path against the manual's table, and `test_release_model.py` runs random sequences.
+"""
 
 from __future__ import annotations
 

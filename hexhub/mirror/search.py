@@ -1,4 +1,7 @@
-"""Searches the upstream's API without disclosing private names or failing during an outage."""
+"""Searches the upstream's API without disclosing private names or failing during an outage.
+
+No other module searches the upstream.
+"""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 Client and `.netrc` credentials are never sent. The configured upstream key is sent only to the
 repository's origin. A response is buffered in memory or in a spool file until the caller's `take`
-callback has verified it.
+callback has verified it. The lists have their own circuit breaker.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Peer discovery, resolution of `name@host` targets, and the cluster port."""
+"""Peer discovery, resolution of `name@host` targets, and the cluster port.
+
+Discovery uses `CLUSTER_NODES`, DNS, mDNS and, on one machine, registration files
+(`local/nodes.py`).
+"""
 
 from __future__ import annotations
 

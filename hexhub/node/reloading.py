@@ -1,4 +1,8 @@
-"""Reloads settings at runtime, and reports changes that require a restart."""
+"""Reloads settings at runtime, and reports changes that require a restart.
+
+Reloadable settings are declared `live`, and a test checks that `apply` handles each one. A reload
+clears the response cache.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""Finds evidence that another hub is the live one, before the node listens and while it runs."""
+"""Finds evidence that another hub is the live one, before the node listens and while it runs.
+
+Other clusters are queried through `Node.report`. Only a successor with a voter's own name and
+address supersedes a hub, because a staging hub has the same lineage and secret, and may take over
+by mistake. Of two related hubs, the later takeover prevails, so a takeover also undoes one.
+
+A drill may have no route to production, so a restored hub finds a running original through
+`storage/owner_queries.py`. It serves writes until then, so that a real recovery never waits.
+"""
 
 from __future__ import annotations
 

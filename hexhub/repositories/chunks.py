@@ -2,7 +2,8 @@
 
 A run is a few hundred chunks compressed together, so a publish rebuilds only one chunk and its run.
 Run boundaries depend only on package names, and compression refers only to preceding bytes, so
-every node produces identical output.
+every node produces identical output. The preceding 32 KB are the dictionary, so a publish may also
+compress the next run.
 """
 
 from __future__ import annotations

@@ -1,6 +1,10 @@
 """The commit IDs and Git packfiles of releases, from the node's cache of unpacked archives.
 
 Everything is keyed by tarball checksum, so nothing needs invalidation. Callers check access.
+
+A tarball's objects are encoded on a thread (`formats/git_objects.py`) into a pack in
+`storage/unpacked/`, which a removal erases. A fetch streams the cached entries without deltas or
+duplicates.
 """
 
 from __future__ import annotations

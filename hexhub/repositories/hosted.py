@@ -3,6 +3,9 @@
 Every node produces identical bytes from the same rows (sorted input, deterministic signature, gzip
 without a timestamp). A file is invalidated before the transaction that changes one of its rows
 returns. `names` and `versions` are built in `chunks.py`.
+
+`packages/NAME` is built on demand, and on a thread if it has more than 100 releases. Large lists
+are signed and compressed on a thread. The result is not cached if a row changes meanwhile.
 """
 
 from __future__ import annotations

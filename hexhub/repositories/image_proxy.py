@@ -2,6 +2,11 @@
 
 Image URLs are untrusted. The proxy connects only to public IP addresses, and to the same address
 that it validated. It limits size and time, returns only images, and sends no credentials or cookies.
+
+The proxy's URL holds only an index, so the hub is not an open proxy. Only ports 80 and 443 are
+allowed, and redirects are checked too. With `HTTP_PROXY`, that proxy decides on names that only it
+resolves. A non-image becomes a placeholder. Expired images are served during an outage. With
+`OFFLINE=true` or `HEXHUB_README_PICTURES=false`, images become links.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Holds a node's copy of the registry signing key, and follows rotations."""
+"""Holds a node's copy of the registry signing key, and follows rotations.
+
+Only `domain/operations/signing_keys.py` replaces the key. A node reloads it when the row changes or
+a snapshot is installed. Every cache of signed bytes depends on the key, and ETags cover the
+signature. The lists saved on disk are unsigned.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Filters blocked releases out of packages, and signs and caches registry resources."""
+"""Filters blocked releases out of packages, and signs and caches registry resources.
+
+An unfiltered package is re-signed over the upstream's payload, which preserves unknown fields.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """Package metadata search and full-text documentation search.
 
 Both are derived from tables and stored archives on each node, and can be rebuilt at any time.
+`Catalogue` builds its word index and sort orders on demand. `DocsSearch` indexes in the background
+with SQLite FTS5, which ships with Python.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Steps are shell commands that run in order, and stop at the first failure. Outside a laptop, they
 read the API key from the variable HUB_KEY.
+
+Only this module decides how a tool is configured, from the hub's settings and the reader's
+organizations.
 """
 
 from __future__ import annotations

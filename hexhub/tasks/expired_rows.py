@@ -1,7 +1,8 @@
 """Deletes expired keys, sessions, tokens, codes, links, unapproved releases and old short URLs.
 
 Clients exchange a key for a new token every half hour, and each CI job gets a key, so those tables
-would otherwise grow forever.
+would otherwise grow forever. A key that names a grant's creator is retained
+(`grants.keys_behind_grants`).
 """
 
 from __future__ import annotations

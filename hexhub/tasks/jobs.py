@@ -1,7 +1,8 @@
 """Runs background jobs on this node, and shows their progress on all nodes.
 
 The request that starts a job returns immediately. A job can be canceled from any node. A job
-interrupted by a node's shutdown is not resumed, unlike a batched operation (`operations.py`).
+interrupted by a node's shutdown is not resumed, unlike a batched operation (`operations.py`). After
+45 s without a heartbeat, a job counts as interrupted and can be restarted.
 """
 
 from __future__ import annotations

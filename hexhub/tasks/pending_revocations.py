@@ -2,6 +2,7 @@
 
 Members that run 0.4.0 enforce a revocation from its first transaction, so this is only cleanup.
 Older members read only the rows: while there is one, a revocation returns after the rewrite.
+`Store.before_revocation_wait` runs that rewrite.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Erases the objects of releases that an administrator removed, on every node and in the bucket.
 
 Each node watches the removals table and deletes its own copies. It saves the log index that it has
-reached, so a restart repeats no removal and misses none.
+reached, so a restart repeats no removal and misses none. The index is stored in `DATA_DIR/derived`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Tracks download counts and the last use of keys and sessions.
 
 Each write costs a Raft log entry, so values are buffered and flushed periodically and at shutdown.
+A crash loses the counts of the last five seconds.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Batches log lines, because a system call costs more than formatting a line."""
+"""Batches log lines, because a system call costs more than formatting a line.
+
+Request logs bypass structlog and use this buffer. Any other log line flushes it first, which
+preserves order.
+"""
 
 from __future__ import annotations
 

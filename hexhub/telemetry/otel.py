@@ -1,7 +1,8 @@
 """Exports OpenTelemetry spans over OTLP/HTTP. Imported only if a collector is configured.
 
 Requires the `otel` extra. A thread with a bounded queue exports spans, so a collector outage loses
-spans but does not affect requests.
+spans but does not affect requests. Cache hits have no span, so a sampled `traceparent` bypasses the
+response cache.
 """
 
 from __future__ import annotations

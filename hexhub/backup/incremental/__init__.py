@@ -12,4 +12,11 @@ changed row therefore costs one chunk, one page and the manifest.
 
 Later formats must keep the manifests' names and `format` field, so that this release finds them
 and stops pruning.
+
+A writer confirms its ownership markers and its two-minute lease before the manifest and before each
+batch of deletions. Pruning holds the same lease. Tombstones and intents require strongly consistent
+listings. The tombstone of an interrupted batch stays, and takes about 5 KB.
+
+To avoid a request per stored object, a node caches the bucket's listing for 23 hours, and only
+while no other member has held the lease.
 """

@@ -1,4 +1,9 @@
-"""Selects the node on this machine that a command addresses, and loads that node's settings."""
+"""Selects the node on this machine that a command addresses, and loads that node's settings.
+
+`config/systemd.py` reads the service's unit, and `config/launch.py` reads another running node's
+environment from `/proc`, so no secret is copied to a file. A command writes a node's files inside
+`node_files.writing`.
+"""
 
 from __future__ import annotations
 

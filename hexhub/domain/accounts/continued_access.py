@@ -2,6 +2,10 @@
 
 Uploads, transfers, jobs and batches stop when access is taken away. Expiry never stops them,
 because long work routinely outlasts a token, a session or a CI job's key.
+
+Jobs and operations store a `CredentialReference` for `find_loss`. An operation without `abort`
+always finishes. A queued email has no credential, so `mail_queue.claim` checks only its recipient's
+roles.
 """
 
 from __future__ import annotations

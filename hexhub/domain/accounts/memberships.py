@@ -2,7 +2,7 @@
 
 The effective role is stored in `Membership` and `User.admin`, so readers, including nodes of an
 older release, need no knowledge of groups. `GroupRole` holds both inputs, and exists only for users
-with a group-based role.
+with a group-based role. The higher role applies.
 """
 
 from __future__ import annotations

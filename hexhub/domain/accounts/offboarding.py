@@ -1,4 +1,9 @@
-"""Offboarding: the one step that follows every removal, suspension and deletion of a user."""
+"""Offboarding: the one step that follows every removal, suspension and deletion of a user.
+
+It runs in that change's transaction, so keys, sessions, tokens, codes and links are revoked
+atomically. Keys are found through an index by creator that omits CI job keys, so offboarding
+neither reads those nor conflicts with new ones.
+"""
 
 from __future__ import annotations
 

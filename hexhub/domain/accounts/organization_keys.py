@@ -3,6 +3,9 @@
 In the first release, every organization key with API write access could also administer the
 organization. That now requires the `organization` permission. The creator and recent use of older
 keys are recovered once from the audit log.
+
+Administration needs its own permission because a key can outlive its creator's membership. Members
+with the write role can create only repository keys. `Key.made_by` records the creator.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Two-factor authentication with TOTP and recovery codes."""
+"""Two-factor authentication with TOTP and recovery codes.
+
+Secrets are encrypted, and recovery codes are hashed.
+"""
 
 from __future__ import annotations
 

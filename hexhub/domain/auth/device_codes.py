@@ -1,4 +1,8 @@
-"""OAuth device authorization (RFC 8628): a client displays a code, and the user approves it."""
+"""OAuth device authorization (RFC 8628): a client displays a code, and the user approves it.
+
+A device code is derived from a nonce in its row and looked up by hash. The table alone reveals no
+code.
+"""
 
 from __future__ import annotations
 

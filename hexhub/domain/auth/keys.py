@@ -1,4 +1,10 @@
-"""Creates, finds and revokes API keys."""
+"""Creates, finds and revokes API keys.
+
+A key is stored as an HMAC-SHA256 digest: 32 hex digits locate the row, and the other 32 are
+compared in constant time. Active keys are found through an index by owner and expiry time, so no
+list reads expired keys. Revocation does not depend on a clock: a revoked key's expiry is no later
+than its last change.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """Resolves a key or an access token to its principal.
 
 A derived credential is checked against its source on every request. It never has a permission that
-the source has lost, and it inherits the users accountable for the source.
+the source has lost, and it inherits the users accountable for the source. New grants record
+`Origin.creator`. A password or browser session has all of the user's permissions except `admin`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Security advisories imported from OSV exports, and the releases that they affect.
 
 An import touches the affected packages, so that their registry entries and pages are rebuilt.
+
+An advisory selects its releases by binary search.
 """
 
 from __future__ import annotations

@@ -3,6 +3,10 @@
 The daily rows are the source of truth. A `DownloadTotal` lets readers skip a release's older rows,
 so every change of a daily row must go through this module. Releases before 0.4.0 do not maintain
 totals, and none is stored while one of them is a member.
+
+A total covers the days before yesterday, and readers add the later rows. A change of a covered day
+deletes the total, and `tasks/download_totals.py` rebuilds it, so a move or removal needs no
+particular order.
 """
 
 from __future__ import annotations

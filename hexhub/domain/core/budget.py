@@ -1,4 +1,8 @@
-"""Bounds one batch of work by the size of its transaction, reads included."""
+"""Bounds one batch of work by the size of its transaction, reads included.
+
+Audit chaining and credential cleanup use a `Budget` without an `Operation`. Their unprocessed rows
+are the queue, so they need no stored position.
+"""
 
 from __future__ import annotations
 

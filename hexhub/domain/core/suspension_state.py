@@ -1,4 +1,7 @@
-"""Stores which sources suspend an account. The account is active only if there are none."""
+"""Stores which sources suspend an account. The account is active only if there are none.
+
+The sources are an administrator, SCIM and the SSO provider. The same write derives `User.disabled`.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 A dry run validates it and yields its steps. These are staged, which has no effect. One transaction
 then starts an operation that applies and deletes them, so a crash never leaves the configuration
 partly applied.
+
+Staged steps have their webhook secrets encrypted. Every change rewrites its `AppliedPart`, so
+activation can refuse steps that another apply has outdated.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Reads and deletes a large apply that a release before 0.4.0 staged and did not finish."""
+"""Reads and deletes a large apply that a release before 0.4.0 staged and did not finish.
+
+Its configuration is then planned again.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,10 @@
 The transaction that validates a request also runs its first batch. An operation that fits there
 stores nothing. Any other gets a `PendingOperation` row and a job. Each later batch reads and
 rewrites that row, so any node may run it, and none is applied twice (`tasks/operations.py`).
+
+An `Operation` is a small state and a function that advances it. Locks are separate rows, so that
+checking one does not conflict with each batch. A 0.3.0 member ignores locks, so a move never
+deletes the releases of a name that has a package again.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Cluster-wide mirror settings that override each node's configuration."""
+"""Cluster-wide mirror settings that override each node's configuration.
+
+The public upstream's URLs and keys cannot be overridden, because that would let an administrator
+substitute any package.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 Staged content has its own table, which no download or registry code reads. An approval is bound to
 the checksums of the tarball and the docs: changing either one discards all approvals.
+
+Every change to staged content passes through `_stage`, which also bars the change's authors from
+approving it.
 """
 
 from __future__ import annotations

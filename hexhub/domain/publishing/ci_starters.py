@@ -1,4 +1,7 @@
-"""The users who started the CI runs behind a staged release, and therefore cannot approve it."""
+"""The users who started the CI runs behind a staged release, and therefore cannot approve it.
+
+Only an administrator's mapping identifies a starter.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,9 @@ Registry entries, lists, imports and other members all contribute a `ReleaseFact
 orders them by the time of their validation. Signed files have no date, so a withdrawal looks like
 an older file from a stale CDN or proxy. A flag that an entry drops therefore applies until the
 upstream has confirmed its absence for a day.
+
+Only a later entry overrides the evidence of an entry, and only a later list that of a list, so one
+stale file cannot lift a block.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 OIDC reports groups at each sign-in and re-check, and SCIM whenever they change. A user's groups are
 the union of both sources, except that a removal through SCIM also overrides OIDC's older claim.
+
+`UserGroups` stores the last groups from each source, so a new mapping applies without a query to
+the provider. Losing a group leaves a `FormerMember` row for seven days. The user's keys work again
+if the group returns in that time.
 """
 
 from __future__ import annotations

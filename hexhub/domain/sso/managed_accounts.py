@@ -2,6 +2,7 @@
 
 Events store facts. `derive` turns them into the account's email address, groups and permitted ways
 to sign in, and `sync` applies the result. `group_roles` combines the groups with manual roles.
+Every SCIM write of a user applies all facts, not the difference.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Builds this node's bare copy of a stored Git repository. The directory is safe to delete."""
+"""Builds this node's bare copy of a stored Git repository. The directory is safe to delete.
+
+`git http-backend` serves clients from this copy.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Combines two states of a repository's refs, so that no commit of either becomes unreachable."""
+"""Combines two states of a repository's refs, so that no commit of either becomes unreachable.
+
+Every otherwise unreachable commit gets a branch, because clients fetch branches and then check out
+the locked commit.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
 """Generates the Git configuration that makes clients fetch mirrored repositories from the hub.
 
 It names single repositories. A rule for a whole source would also capture a team's private ones.
+The hub redirects a similarly named repository that it cannot serve to its origin.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 A fetch runs in a staging repository that borrows the local copy's objects, so it produces one
 packfile with only the new ones. Packfiles are only added or combined, and never lose a commit.
+
+A repository is a row, a packed-refs object and packfile objects. An update commits only if the row
+is unchanged, so concurrent members cannot lose each other's commits. More than 16 packfiles are
+combined.
 """
 
 from __future__ import annotations

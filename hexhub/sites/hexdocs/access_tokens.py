@@ -3,6 +3,9 @@
 A sandboxed page has an opaque origin, so the browser sends no cookie for its assets, and a separate
 host never receives the hub's cookie. Private documentation URLs therefore contain a short-lived
 token (`…/~TOKEN/…`) that is bound to one session and one package version.
+
+The token is a keyed hash of target, session and time. The session and membership are checked on
+every request.
 """
 
 from __future__ import annotations

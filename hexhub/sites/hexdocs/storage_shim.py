@@ -1,9 +1,10 @@
 """A replacement for the browser's storage in sandboxed pages.
 
 Accessing `localStorage` in a sandbox throws, which stops ExDoc's scripts. The shim runs before them
-and stores values in the tab's `window.name`, so that a theme or an open menu survives navigation.
-A page that the tab visits later may be able to read that name. For private documentation, only
-short values are therefore saved: ExDoc also stores its search index, which contains the text.
+and stores values in the tab's `window.name`, so that a theme or an open menu survives navigation. A
+page that the tab visits later may be able to read that name. For private documentation, only short
+values are therefore saved: ExDoc also stores its search index, which contains the text. Each
+package has its own values.
 """
 
 from __future__ import annotations

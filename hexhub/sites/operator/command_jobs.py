@@ -1,4 +1,9 @@
-"""Runs an operator request as a job, and retains its response for the client to collect."""
+"""Runs an operator request as a job, and retains its response for the client to collect.
+
+The transaction that creates the job's row checks the request's idempotency key, so a retry through
+any node finds the same job. The response stays in the node's memory, outside the Raft log.
+`formats/admin_requests.py` lists the slow routes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Serves the operator routes under `/api/admin`: authenticates, authorizes, validates, audits."""
+"""Serves the operator routes under `/api/admin`: authenticates, authorizes, validates, audits.
+
+A request is authorized before its body is read, and again afterward. The handler's `Origin` has
+operator authority and names the user.
+"""
 
 from __future__ import annotations
 

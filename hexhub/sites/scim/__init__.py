@@ -1,7 +1,8 @@
 """SCIM 2.0 (RFC 7643, 7644): user and group provisioning from an identity provider.
 
 A library implements the protocol. It is imported on the first request and runs on worker threads,
-so that neither the import nor a large group blocks the event loop.
+so that neither the import nor a large group blocks the event loop. The library is scim2-server. Its
+two threads access tables through the event loop.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Compares the files of two releases: content, type, permissions, encoding and line endings."""
+"""Compares the files of two releases: content, type, permissions, encoding and line endings.
+
+Only the displayed lines are highlighted, because highlighting takes ten times as long as comparing.
+"""
 
 from __future__ import annotations
 

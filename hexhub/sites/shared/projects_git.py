@@ -1,4 +1,8 @@
-"""Recognizes the Git dependencies of a lock file that are releases of this hub."""
+"""Recognizes the Git dependencies of a lock file that are releases of this hub.
+
+A lock upload stores a verified commit as an ordinary release row. Alerts, retention and older
+members therefore need no knowledge of Git.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The home page, with recently published and cached packages."""
+"""The home page, with recently published and cached packages.
+
+The page polls every ten seconds instead of holding a connection.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """Session cookies and CSRF tokens.
 
 A CSRF token is a keyed hash of the browser's cookie. Another site can make the browser send that
-cookie but cannot read it, so it cannot obtain the token.
+cookie but cannot read it, so it cannot obtain the token. Session cookies are random, and stored as
+keyed hashes.
 """
 
 from __future__ import annotations

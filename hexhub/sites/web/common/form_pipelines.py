@@ -1,4 +1,7 @@
-"""The request pipeline for pages with forms: authentication and CSRF protection."""
+"""The request pipeline for pages with forms: authentication and CSRF protection.
+
+Sensitive forms require authentication within the last hour.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Search the manual that ships with HexHub."""
+"""Search the manual that ships with HexHub.
+
+The first search builds the index. A page's score is the BM25 score of its best section plus that of
+its topics in `vocabulary.yaml`.
+"""
 
 from __future__ import annotations
 
