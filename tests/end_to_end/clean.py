@@ -25,8 +25,6 @@ from tests.support.node import ROOT, Output, run
 from tests.support.own_network import with_hosts
 from tests.support.source_copy import copy_source
 
-TIMEOUT_S = 120.0
-
 
 def blocks(text: str, after: str) -> list[tuple[str, str]]:
     """The fenced blocks of a page, language and text, from a heading to the next."""
@@ -86,7 +84,6 @@ class Machine:
             plain if self.hosts is None else with_hosts(self.hosts, script),
             cwd=self.directory,
             environment=proxy | self.environment,
-            timeout_s=TIMEOUT_S,
         )
 
     def run(self, script: str) -> str:

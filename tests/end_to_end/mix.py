@@ -15,8 +15,6 @@ from tests.end_to_end.blocking_proxy import default_proxy
 from tests.support.node import Output, run
 from tests.support.processes import Started
 
-TIMEOUT_S = 60.0
-
 
 def mix_home() -> str:
     """Where archives are installed: the one part of the user's home that the tests use."""
@@ -91,12 +89,7 @@ class Mix:
 
     def try_run(self, directory: Path, *arguments: str) -> Output:
         """Run `mix ARGUMENTS` in `directory`."""
-        return run(
-            ["mix", *arguments],
-            cwd=directory,
-            environment=self._environment,
-            timeout_s=TIMEOUT_S,
-        )
+        return run(["mix", *arguments], cwd=directory, environment=self._environment)
 
     def run(self, directory: Path, *arguments: str) -> str:
         """Run `mix ARGUMENTS`, which must succeed; both of its streams."""

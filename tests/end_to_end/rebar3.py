@@ -12,8 +12,6 @@ from tests.programs import FRUGAL_ERLANG, not_installed, require
 from tests.support.node import Output, run
 from tests.support.processes import Started
 
-TIMEOUT_S = 60.0
-
 
 def require_rebar3() -> None:
     """Skip without rebar3 on a developer's machine; fail in CI, where it has to be."""
@@ -103,7 +101,6 @@ class Rebar3Project:
             ["rebar3", *arguments],
             cwd=self.directory,
             environment=self._environment,
-            timeout_s=TIMEOUT_S,
         )
 
     @property

@@ -18,8 +18,6 @@ from tests.support import members
 from tests.support.node import ROOT
 from tests.support.polling import PATIENCE_S, until
 
-pytestmark = pytest.mark.timeout(600)
-
 
 class StallingProxy(socketserver.ThreadingTCPServer):
     """Forwards connections to a local port, but withholds the request that contains `marker`."""

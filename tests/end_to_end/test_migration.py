@@ -72,7 +72,7 @@ def test_manual_moves_a_large_organization_from_a_rate_limited_source(node, tmp_
         )
         for line in script.replace("hexpm.key", str(tmp_path / "hexpm.key")).splitlines():
             command = [sys.executable, "-m", *shlex.split(line)]
-            output = run(command, cwd=ROOT, environment=node.environment, timeout_s=280)
+            output = run(command, cwd=ROOT, environment=node.environment)
             assert output.code == 0, output
     assert "rate limited by 127.0.0.1" in output.stderr
     assert output.stdout.splitlines() == [

@@ -39,7 +39,7 @@ def offline(data: Path, *arguments: str, **settings: str) -> Output:
     """Run `hexhub ARGUMENTS` where no node runs."""
     environment = {"PATH": os.environ["PATH"], "DATA_DIR": str(data), **settings}
     command = [sys.executable, "-m", "hexhub", *arguments]
-    return run(command, cwd=ROOT, environment=environment, timeout_s=120)
+    return run(command, cwd=ROOT, environment=environment)
 
 
 def restore(backup: Path, phrase: Path, data: Path, **settings: str) -> None:

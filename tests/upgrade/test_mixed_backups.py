@@ -34,8 +34,6 @@ from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 from tests.upgrade.write import PASSPHRASE, enable_controls, fill
 
-pytestmark = pytest.mark.timeout(600)
-
 URL = f"s3://{BUCKET}/backups"
 
 

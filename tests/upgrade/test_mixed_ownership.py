@@ -3,15 +3,11 @@
 import json
 from pathlib import Path
 
-import pytest
-
 from tests.hexhub.packages import package
 from tests.support import members
 from tests.support.polling import until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
-
-pytestmark = pytest.mark.timeout(600)
 
 
 def assert_owner(cluster):

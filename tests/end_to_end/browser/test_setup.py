@@ -11,6 +11,7 @@ from tests.end_to_end.blocking_proxy import default_proxy
 from tests.end_to_end.browser.content import Filled
 from tests.end_to_end.mix import Mix, mix_home
 from tests.end_to_end.rebar3 import require_rebar3
+from tests.programs import FRUGAL_ERLANG
 from tests.support.node import run
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.setup_page import without_installation
@@ -41,10 +42,11 @@ def _run(script: str, folder: Path, **variables: str) -> None:
         "HOME": str(home),
         "LANG": "C.UTF-8",
         "TERM": "dumb",
+        **FRUGAL_ERLANG,
         **default_proxy().environment,
     }
     command = ["bash", "-ec", script]
-    done = run(command, cwd=folder, environment=environment | variables, timeout_s=60)
+    done = run(command, cwd=folder, environment=environment | variables)
     assert done.code == 0, done.text
 
 
