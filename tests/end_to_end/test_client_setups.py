@@ -34,7 +34,7 @@ from tests.end_to_end.test_trusted_publishing import JOB
 from tests.ports import free_port
 from tests.support import members, setup_page
 from tests.support.issuer import issuing_beside
-from tests.support.node import PASSWORD, RunningNode
+from tests.support.node import COMMAND_S, PASSWORD, RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.polling import until
 from tests.support.processes import Started
@@ -196,7 +196,7 @@ class Lab:
         ) as process:
             consent = self.browser.submit(self.browser.get(shown_address(process)), "/oauth/device")
             self.browser.submit(consent, "/oauth/device/authorize", decision="approve")
-            printed, _ = process.communicate(timeout=120)
+            printed, _ = process.communicate(timeout=COMMAND_S)
         assert process.returncode == 0, printed
 
 
@@ -224,8 +224,8 @@ class Build:
             assert (project / "mix.lock").read_text() == hexpm_lock()
 
 
-def workflow_script(lab, machine, text):
-    """Return the commands of a CI workflow, and set the variables that its runner would set."""
+def parse_workflow(lab, text):
+    """Return a CI workflow's commands, its runner's variables, and the audiences of its tokens."""
     workflow = yaml.safe_load(text)
     (job,) = workflow.get("jobs", workflow).values()
     step = job["steps"][-1] if "steps" in job else {"run": job["script"][0]}
@@ -234,10 +234,23 @@ def workflow_script(lab, machine, text):
     if "id-token: write" in text or "enable-openid-connect" in text:
         variables["ACTIONS_ID_TOKEN_REQUEST_URL"] = f"{lab.issuer.url}/job-token?v=1"
         variables["ACTIONS_ID_TOKEN_REQUEST_TOKEN"] = "of this job"
-    for name, token in job.get("id_tokens", {}).items():
-        variables[name] = lab.issuer.sign(token["aud"], jti=str(machine.home), **JOB)
+    audiences = {name: token["aud"] for name, token in job.get("id_tokens", {}).items()}
+    return step["run"].strip(), variables, audiences
+
+
+def distinct_workflows(lab, repository, labels):
+    """Omit a workflow that runs the same commands with the same variables as an earlier one."""
+    parsed = [parse_workflow(lab, lab.step(repository, label)) for label in labels]
+    return [label for at, label in enumerate(labels) if parsed[at] not in parsed[:at]]
+
+
+def workflow_script(lab, machine, text):
+    """Return the commands of a CI workflow, and set the variables that its runner would set."""
+    commands, variables, audiences = parse_workflow(lab, text)
+    for name, audience in audiences.items():
+        variables[name] = lab.issuer.sign(audience, jti=str(machine.home), **JOB)
     machine.environment |= variables
-    return step["run"].replace("mix test", "")
+    return commands.replace("mix test", "")
 
 
 def docker_script(lab, machine, text):
@@ -287,9 +300,9 @@ def fetching_setups(lab):
         dependency = lab.step(repository, "mix, Laptop, Add a dep").replace("my_package", package)
         project = dependency, packages
         yield developer(f"{repository}-mix", repository, LAPTOP, *project)
-        for each in ("GitHub", "GitLab"):
-            label = f"mix, CI, {each}.*: Run the tests"
-            yield ci(f"{repository}-{each}", repository, label, *project, workflow_script)
+        labels = [f"mix, CI, {each}.*: Run the tests" for each in ("GitHub", "GitLab")]
+        for number, label in enumerate(distinct_workflows(lab, repository, labels)):
+            yield ci(f"{repository}-workflow{number}", repository, label, *project, workflow_script)
         if repository == "acme":
             dependency = lab.step("acme", "organization: Keep").replace("my_package", "ledger")
             project = dependency, {"ledger", "vault", "soil"}
@@ -302,11 +315,9 @@ def fetching_setups(lab):
 
 def publishing_setups(lab):
     """Yield the repository, label and a new version for each displayed way to publish."""
-    labels = [
-        BY_HAND,
-        *(f"mix, CI, {each}.*stored secret" for each in ("GitHub", "GitLab", "Forgejo")),
-    ]
+    workflows = [f"mix, CI, {each}.*stored secret" for each in ("GitHub", "GitLab", "Forgejo")]
     for repository in lab.repositories:
+        labels = [BY_HAND, *distinct_workflows(lab, repository, workflows)]
         for number, label in enumerate(labels if lab.closed else [*labels, WORKLOAD], 1):
             lab.step(repository, label)
             if label != WORKLOAD or lab.client.version >= (2, 6):
@@ -336,6 +347,7 @@ def in_parallel(function, items):
         return list(pool.map(function, items))
 
 
+@pytest.mark.timeout(1800)  # it starts Erlang up to 200 times
 @pytest.mark.parametrize("hub", ["open", "closed"])
 @pytest.mark.parametrize("client", hex_clients.NAMES)
 def test_every_documented_setup(client, hub, tmp_path):
