@@ -94,11 +94,10 @@ from hexhub.sites import (
 )
 from hexhub.sites.shared import hub_config
 from hexhub.storage import Storage
+from hexhub.storage.backends import backfill_target_of
 from hexhub.storage.backfill import Backfill
 from hexhub.storage.backlog import Backlogs
 from hexhub.storage.memory import SmallBlobs
-from hexhub.storage.peers import PeerStorage
-from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.tasks import pending_revocations
@@ -369,11 +368,8 @@ def _open_docs_search(
 
 
 def _backfill(config: Config, storage: Storage, store: Store, clock: Clock) -> Backfill | None:
-    if isinstance(storage, PeerStorage) or (
-        isinstance(storage, ReplicaBucketStorage) and config.replica_objects == "all"
-    ):
-        return create_backfill(storage, store, clock)
-    return None
+    target = backfill_target_of(storage, all_on_replica=config.replica_objects == "all")
+    return create_backfill(target, store, clock) if target else None
 
 
 async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> None:

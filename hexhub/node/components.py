@@ -29,7 +29,7 @@ from hexhub.oidc.sso import Provider, ProviderSettings
 from hexhub.outbound.http_client import Client
 from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.storage import Storage, replica_cache
-from hexhub.storage.backends import adapt
+from hexhub.storage.backends import adapt, layers_of
 from hexhub.storage.backfill import Backfill
 from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.hybrid import HybridStorage
@@ -178,17 +178,17 @@ async def open_member_storage(config: Config, node: Node, spool: Spool, clock: C
             # Moves the cache to a subdirectory; see `_open_local`.
             (config.storage_path / MARKERS).mkdir(parents=True, exist_ok=True)
         storage = adapt(await open_storage(config))
-        if isinstance(storage, HybridStorage):
-            storage.reserve = _reserve(config, node, clock)
-    if isinstance(storage, S3Storage | HybridStorage):
-        shared = storage.bucket if isinstance(storage, HybridStorage) else storage
+        if bucket_cache := layers_of(storage).bucket_cache:
+            bucket_cache.reserve = _reserve(config, node, clock)
+    if shared := layers_of(storage).bucket:
         shared.clock = clock  # a custom backend replaces `open_storage`, whose arguments are fixed
         shared.may_sweep = partial(_may_sweep_bucket, node)
         return storage
-    if not node.clustered or not isinstance(storage, LocalStorage):
+    directory = layers_of(storage).directory
+    if not node.clustered or directory is None:
         return storage
     cache = await _open_replica_cache(cache_folder, clock)
-    return member_disk(config, node, spool, storage, cache, clock)
+    return member_disk(config, node, spool, directory, cache, clock)
 
 
 def _cluster_uses_disks(node: Node) -> bool:

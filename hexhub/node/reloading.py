@@ -18,9 +18,7 @@ from hexhub.hub import AccessSettings, Hub, ReloadResult
 from hexhub.node import branding
 from hexhub.node.components import provider_settings
 from hexhub.node.mirrors import upstream_settings
-from hexhub.storage.backends import replica_cache_of
-from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.s3 import S3Storage
+from hexhub.storage.backends import layers_of, replica_cache_of
 from hexhub.telemetry import logs
 
 ConfigLoader = Callable[[], Config]
@@ -114,11 +112,10 @@ def apply(config: Config, hub: Hub) -> None:
         hub.backups.keep = config.backup_keep
         hub.backups.passphrase = phrase.reveal() if phrase else None
     hub.registry.settings_override.configure(upstream_settings(config), config.mirror_quota)
-    storage = hub.storage
-    bucket = storage.bucket if isinstance(storage, HybridStorage) else storage
-    if isinstance(bucket, S3Storage):
-        bucket.redirects = config.s3_redirect
-    if isinstance(storage, HybridStorage) and replica_cache_of(storage) is None:
-        storage.size_max = config.s3_cache_size
+    layers = layers_of(hub.storage)
+    if layers.bucket:
+        layers.bucket.redirects = config.s3_redirect
+    if layers.bucket_cache and replica_cache_of(hub.storage) is None:
+        layers.bucket_cache.size_max = config.s3_cache_size
     # Responses may have been cached under more permissive access settings.
     hub.topics.invalidate_all()

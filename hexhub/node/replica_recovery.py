@@ -15,7 +15,7 @@ from hexhub.errors import NotFound
 from hexhub.node import components
 from hexhub.schema import schema
 from hexhub.storage import replica_cache
-from hexhub.storage.backends import adapt, backend_of
+from hexhub.storage.backends import adapt, backend_of, layers_of
 from hexhub.storage.local import Damaged, LocalStorage
 from hexhub.storage.spool import Spool
 
@@ -39,17 +39,16 @@ async def store_objects(config: Config, *, allow_missing: bool) -> list[MissingO
         backend = backend_of(storage)
         cache = LocalStorage(config.data_dir / replica_cache.DIRECTORY)
         stack.push_async_callback(cache.close)
+        directory = layers_of(storage).directory
         async for checksum, _, _ in backend.names():
-            if not isinstance(backend, LocalStorage) or await _is_intact(backend, checksum):
+            if directory is None or await _is_intact(directory, checksum):
                 needed.pop(checksum, None)
         cached = {checksum for checksum in needed if await _is_intact(cache, checksum)}
         missing = sorted(MissingObject(needed[each], each.hex()) for each in needed.keys() - cached)
         if allow_missing or not missing:
             spool = Spool(scratch / "spool")
             for checksum in cached:
-                blob = await cache.open(checksum)
-                async with spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
-                    await backend.put(spooled)
+                await spool.copy_verified(await cache.open(checksum), checksum, backend.put)
         return missing
 
 

@@ -14,8 +14,7 @@ from hexhub.domain.core import objects
 from hexhub.local.mounts import mount_point
 from hexhub.schema import Release
 from hexhub.storage import Storage
-from hexhub.storage.backends import backend_of
-from hexhub.storage.hybrid import HybridStorage
+from hexhub.storage.backends import backend_of, layers_of
 from hexhub.storage.ownership import Ownership, Rule
 
 SAMPLE_SIZE = 10
@@ -26,7 +25,7 @@ VOLUME = "storage-volume"
 class _Tenant:
     def __init__(self, node: Node, state: NodeState, storage: Storage, *, is_primary: bool) -> None:
         self._node = node
-        self._cache = storage if isinstance(storage, HybridStorage) else None
+        self._cache = layers_of(storage).bucket_cache
         self._state = state
         self._is_primary = is_primary
         if self.predecessor() == node.status().cluster:  # a file-level copy joined its original

@@ -17,11 +17,10 @@ from hexhub.config import Config
 from hexhub.derived.node_state import NodeState
 from hexhub.node import components, storage_ownership
 from hexhub.storage import Storage, s3_client
-from hexhub.storage.hybrid import HybridStorage
+from hexhub.storage.backends import layers_of, member_backend_of, replica_cache_of
 from hexhub.storage.local import MARKERS, LocalStorage
-from hexhub.storage.member import MemberBucket, MemberDisk
+from hexhub.storage.member import MemberDisk
 from hexhub.storage.pair import Backend, StoragePair
-from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.spool import Spool
 from hexhub.tasks.storage_migration import StorageMigration
@@ -36,8 +35,8 @@ async def enforce(
 ) -> AsyncIterator[StorageMigration | None]:
     """Compare the storage with the other members' before first use. None without a cluster port."""
     node = state.node
-    primary = storage.bucket if isinstance(storage, HybridStorage) else storage
-    if not (node.clustered and isinstance(primary, MemberBucket | MemberDisk)):
+    primary = member_backend_of(storage)
+    if not node.clustered or primary is None:
         yield None
         return
 
@@ -55,9 +54,8 @@ async def enforce(
     pair = StoragePair(primary, open_second, spool, _bucket_digest(config))
     try:
         sharing = StorageSharing(node, pair, clock)
-        if _caches_in_storage_path(config, storage):
-            assert isinstance(storage, HybridStorage)
-            storage.may_evict = lambda: not sharing.uses_second()
+        if (cache := layers_of(storage).bucket_cache) and _caches_in_storage_path(config, storage):
+            cache.may_evict = lambda: not sharing.uses_second()
         await sharing.check()
         yield StorageMigration(node, sharing, clock.timings)
     finally:
@@ -68,8 +66,8 @@ async def enforce(
 def _caches_in_storage_path(config: Config, storage: Storage) -> bool:
     """Whether cache eviction would delete objects of the second storage."""
     return (
-        isinstance(storage, HybridStorage)
-        and not isinstance(storage, ReplicaBucketStorage)
+        layers_of(storage).bucket_cache is not None
+        and replica_cache_of(storage) is None
         and not (config.storage_path / MARKERS).exists()
     )
 

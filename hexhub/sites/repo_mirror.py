@@ -22,8 +22,7 @@ from hexhub.mirror.list_poller import CURRENT_FOR
 from hexhub.mirror.mirror import Mirror
 from hexhub.repositories import SignedResource
 from hexhub.schema import PUBLIC
-from hexhub.storage.local import LocalStorage
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.backends import layers_of
 
 OCTETS = "application/octet-stream"
 REVALIDATE = "max-age=0, must-revalidate"
@@ -160,7 +159,7 @@ def has_permanent_files(call: Call) -> bool:
 
     After a replica evicts such a file, the request is handled as a cache miss.
     """
-    return isinstance(call.hub.storage, LocalStorage | PeerStorage)
+    return layers_of(call.hub.storage).directory is not None
 
 
 def _stamp(call: Call, package: str, key: str) -> Stamp:

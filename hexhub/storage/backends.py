@@ -1,4 +1,7 @@
-"""Finds the authoritative backend behind a cache or peer replication."""
+"""Finds the layers of a storage: its backend, and the cache or peer replication in front of it.
+
+Code outside this package calls these functions instead of testing a storage's class.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,7 @@ from hexhub.storage import Storage
 from hexhub.storage.custom import CustomStorage
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import LocalStorage
+from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.replica_cache import ReplicaCache
@@ -20,14 +24,56 @@ def adapt(storage: Storage) -> Storage:
     return storage if built_in else CustomStorage(storage)
 
 
+class Layers(NamedTuple):
+    """The parts that a storage has. A custom backend has none of them."""
+
+    directory: LocalStorage | None = None
+    """The authoritative directory. A cache's directory does not count."""
+    peers: PeerStorage | None = None
+    """The replication of `directory` between members."""
+    bucket: S3Storage | None = None
+    bucket_cache: HybridStorage | None = None
+    """The disk cache in front of `bucket`."""
+
+
+def layers_of(storage: Storage) -> Layers:
+    """Return the parts of a storage."""
+    match storage:
+        case PeerStorage():
+            return Layers(directory=storage.local, peers=storage)
+        case LocalStorage():
+            return Layers(directory=storage)
+        case HybridStorage():
+            return Layers(bucket=storage.bucket, bucket_cache=storage)
+        case S3Storage():
+            return Layers(bucket=storage)
+    return Layers()
+
+
 def backend_of(storage: Storage) -> LocalStorage | S3Storage | CustomStorage:
     """The directory or bucket that must hold every referenced object."""
-    if isinstance(storage, HybridStorage):
-        return storage.bucket
-    if isinstance(storage, PeerStorage):
-        return storage.local
-    assert isinstance(storage, LocalStorage | S3Storage | CustomStorage)
-    return storage
+    if isinstance(storage, CustomStorage):
+        return storage
+    layers = layers_of(storage)
+    backend = layers.bucket or layers.directory
+    assert backend is not None
+    return backend
+
+
+def member_backend_of(storage: Storage) -> MemberBucket | MemberDisk | None:
+    """The backend, if it enforces the rules of a cluster."""
+    layers = layers_of(storage)
+    backend = layers.bucket or layers.peers
+    return backend if isinstance(backend, MemberBucket | MemberDisk) else None
+
+
+def backfill_target_of(
+    storage: Storage, *, all_on_replica: bool
+) -> PeerStorage | ReplicaBucketStorage | None:
+    """The storage, if it copies referenced objects to this node in the background."""
+    if isinstance(storage, ReplicaBucketStorage) and all_on_replica:
+        return storage
+    return layers_of(storage).peers
 
 
 def replica_cache_of(storage: Storage) -> ReplicaCache | None:

@@ -1,4 +1,9 @@
-"""Background replication of referenced objects that this node is missing."""
+"""Background replication of referenced objects that this node is missing.
+
+A node compares its tables with its disk at startup, every ten minutes and after a snapshot. Four
+batches of 64 objects run at a time, each with one request and one journal sync. Copies stop at the
+disk reserve.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Reports how many referenced objects each member is missing, over the cluster port."""
+"""Reports how many referenced objects each member is missing, over the cluster port.
+
+The count is unknown until the first comparison, and again after a snapshot or a promotion. It names
+the log index that it covers. Under continuous writes it may never be zero, so a member also reports
+the newest index whose objects it stores completely.
+"""
 
 from __future__ import annotations
 

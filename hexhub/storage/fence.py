@@ -7,6 +7,10 @@ two writes leaves a known token. Tables that do not include the marker's token a
 A copy of an idle hub is not stale, and may store the next token first. The original then finds an
 unknown token and registers as a second writer. A data directory that was moved or copied waits
 `Timings.probation_s` for that objection.
+
+The tables hold a version vector of random process IDs, because a copy's own log index or counter
+would catch up. A takeover starts a new epoch, which also orders backups whose log indexes were
+rolled back.
 """
 
 from __future__ import annotations

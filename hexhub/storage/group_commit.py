@@ -3,6 +3,9 @@
 One thread appends all queued objects to a write-ahead journal, syncs it once, and then writes each
 object's file without syncing. When the journal is full or idle, the whole file system is synced and
 the journal is deleted. The journal is read only for recovery. Any object that has a file is durable.
+
+The journals are in `DATA_DIR/arriving`. Objects are synced individually while both journals are
+full, and on NFS, SMB and FUSE, where a file system sync guarantees nothing.
 """
 
 from __future__ import annotations

@@ -135,20 +135,15 @@ class HybridStorage:
         blob = await self.bucket.open(checksum)
         if blob.size > self.size_max // 2:
             raise StorageFull("the object is too large for the cache")
-        async with (
-            self.reserve.claim(blob.size, headroom=True),
-            self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled,
-        ):
-            await self._local.put(spooled)
+        async with self.reserve.claim(blob.size, headroom=True):
+            await self._spool.copy_verified(blob, checksum, self._local.put)
         self._mark_used(checksum, blob.size)
         await self._evict()
 
     async def upload_cached(self, checksum: bytes) -> None:
         """Repair an object in the bucket from the cache. Raises NotFound, Damaged."""
         await self._local.verify(checksum)
-        blob = await self._local.open(checksum)
-        async with self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
-            await self.bucket.put(spooled)
+        await self._spool.copy_verified(await self._local.open(checksum), checksum, self.bucket.put)
 
     async def _copy(self, spooled: Spooled) -> None:
         try:

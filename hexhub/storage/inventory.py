@@ -1,4 +1,7 @@
-"""Queries which objects another member stores. Only clusters with local storage need this."""
+"""Queries which objects another member stores. Only clusters with local storage need this.
+
+Voters never request objects from a read replica. The replica asks what they lack, and sends it.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 Writes are durable before they return. A small object is journaled first (`group_commit.py`). A
 larger file is synced and renamed into place, and then its directory is synced.
+
+Twelve threads sync larger files. Concurrent syncs raise disk throughput, but more threads bring no
+gain.
 """
 
 from __future__ import annotations

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from hexhub.errors import HubError, NotFound
 from hexhub.storage import Storage
 from hexhub.storage.damage import Damaged
+from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
 
@@ -31,7 +32,7 @@ class Report:
 
 async def migrate(
     source: Storage,
-    target: Storage,
+    target: LocalStorage | S3Storage,
     spool: Spool,
     progress: Callable[[Report], None],
     *,
@@ -45,11 +46,7 @@ async def migrate(
             if await _is_present(source, target, checksum, size, verify=read_back):
                 report.there += 1
             else:
-                blob = await source.open(checksum)
-                async with spool.take(blob.chunks(0, blob.size), size) as spooled:
-                    if spooled.checksum != checksum:
-                        raise HubError("the object in the source is damaged")
-                    await target.put(spooled)
+                await spool.copy_verified(await source.open(checksum), checksum, target.put)
                 if read_back:
                     await _read_back(target, checksum)
                 report.copied += 1
@@ -61,7 +58,7 @@ async def migrate(
 
 
 async def _is_present(
-    source: Storage, target: Storage, checksum: bytes, size: int, *, verify: bool
+    source: Storage, target: LocalStorage | S3Storage, checksum: bytes, size: int, *, verify: bool
 ) -> bool:
     try:
         # A directory verifies a file when it is opened.
@@ -69,7 +66,7 @@ async def _is_present(
         if not in_doubt and verify and isinstance(target, S3Storage):
             in_doubt = not await _matches_etag(source, target, checksum)
         if in_doubt:
-            await _compare(target, checksum)  # the source may be the damaged one
+            await target.verify(checksum)  # the source may be the damaged one
     except (NotFound, Damaged):
         return False
     return True
@@ -87,20 +84,11 @@ async def _matches_etag(source: Storage, bucket: S3Storage, checksum: bytes) -> 
     return await bucket.etag(checksum) == digest.hexdigest()
 
 
-async def _read_back(target: Storage, checksum: bytes) -> None:
+async def _read_back(target: LocalStorage | S3Storage, checksum: bytes) -> None:
     """Verify a new copy, and delete it if it is damaged."""
     try:
-        await _compare(target, checksum)
+        await target.verify(checksum)
     except Damaged:
         with suppress(HubError, OSError):
             await target.erase(checksum)
         raise
-
-
-async def _compare(target: Storage, checksum: bytes) -> None:
-    blob = await target.open(checksum)
-    digest = hashlib.sha256()
-    async for chunk in blob.chunks(0, blob.size):
-        digest.update(chunk)
-    if digest.digest() != checksum:
-        raise Damaged("the copy in the target does not match its checksum")

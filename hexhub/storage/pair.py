@@ -10,7 +10,6 @@ import structlog
 
 from hexhub.errors import HubError, Unavailable
 from hexhub.storage import Spooled, Storage
-from hexhub.storage.damage import Damaged
 from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.spool import Spool
 
@@ -97,11 +96,7 @@ class StoragePair:
     ) -> None:
         """Read and verify an object, and pass it to `store`. Raises NotFound, Damaged."""
         blob = await source.open(checksum)
-        chunks = blob.chunks(0, blob.size)
-        async with self._spool.take(chunks, blob.size, in_memory=IN_MEMORY_MAX) as spooled:
-            if spooled.checksum != checksum:
-                raise Damaged(f"{checksum.hex()} does not match its checksum")
-            await store(spooled)
+        await self._spool.copy_verified(blob, checksum, store, in_memory=IN_MEMORY_MAX)
 
     async def close(self) -> None:
         """Close the second storage."""

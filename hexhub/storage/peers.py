@@ -382,13 +382,13 @@ class PeerStorage:
             blob = await self.cache.open(checksum)
         except NotFound:
             return False
-        async with (
-            self._reserve.claim(blob.size),
-            self._spool.take(blob.chunks(0, blob.size), blob.size, in_memory=OBJECT_MAX) as spooled,
-        ):
-            if spooled.checksum != checksum:
-                return False
-            await self._local.put(spooled)
+        try:
+            async with self._reserve.claim(blob.size):
+                await self._spool.copy_verified(
+                    blob, checksum, self._local.put, in_memory=OBJECT_MAX
+                )
+        except Damaged:
+            return False
         return True
 
     async def _fetch_from(

@@ -3,6 +3,9 @@
 A Raft connection works whichever end opened it, but the sender of an object opens its own. After a
 restart at a new IP address, DNS caches can return the old address for a while. If a rolling restart
 continued then, the remaining voters could not store an object on a majority.
+
+Each connected voter is therefore asked to connect back. Dialing the source address of the Raft
+connection instead would fail behind NAT or a sidecar proxy.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """The object cache of a read replica.
 
 It has its own directory in DATA_DIR, so eviction cannot reach STORAGE_PATH or a bucket.
+
+It evicts only objects that the voters or the bucket confirm. Scans use `bulk_reads`, so that they
+do not displace requested objects.
 """
 
 from __future__ import annotations

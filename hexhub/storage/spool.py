@@ -9,13 +9,14 @@ import itertools
 import os
 import shutil
 from collections import Counter
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from hexhub.errors import TooLarge, Unavailable
 from hexhub.formats.checksum import sha256
-from hexhub.storage import Spooled
+from hexhub.storage import Blob, Spooled
+from hexhub.storage.damage import Damaged
 from hexhub.storage.local import CHUNK, translate_write_error
 
 FLUSH_AT = 1 << 20
@@ -89,6 +90,24 @@ class Spool:
             if path is not None:
                 with suppress(FileNotFoundError):  # put moves it away
                     os.unlink(path)
+
+    async def copy_verified(
+        self,
+        blob: Blob,
+        checksum: bytes,
+        store: Callable[[Spooled], Awaitable[None]],
+        *,
+        in_memory: int = 0,
+    ) -> None:
+        """Pass a copy of a stored object to `store`. Raises Damaged unless it has `checksum`.
+
+        Every copy between storages goes through here. A directory remembers that it has verified a
+        file, so a later corruption would otherwise be stored under another checksum, as a success.
+        """
+        async with self.take(blob.chunks(0, blob.size), blob.size, in_memory=in_memory) as spooled:
+            if spooled.checksum != checksum:
+                raise Damaged(f"{checksum.hex()} does not match its checksum")
+            await store(spooled)
 
 
 async def file_chunks(path: Path) -> AsyncIterator[bytes]:

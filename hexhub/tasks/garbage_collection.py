@@ -1,4 +1,9 @@
-"""Deletes unreferenced objects, for the hourly task and for `hexhub storage sweep`."""
+"""Deletes unreferenced objects, for the hourly task and for `hexhub storage sweep`.
+
+It rereads the rows that changed during its scan, so it cannot miss a reference that moved. It halts
+when an implausible share of objects appears unused. Replicated objects are deleted only while every
+voter is reachable and up to date.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +23,8 @@ from hexhub.formats import envelope, registry_chunks
 from hexhub.mirror.verification import PAYLOAD_SIZE_MAX, RESOURCE_SIZE_MAX
 from hexhub.schema import PUBLIC, CachedFile, NamedUpstream
 from hexhub.storage import Storage
-from hexhub.storage.backends import backend_of
+from hexhub.storage.backends import layers_of
 from hexhub.storage.ownership import DeletionRefused, Ownership
-from hexhub.storage.s3 import S3Storage
 from hexhub.timings import Timings
 
 INTERVAL_S = 3600.0
@@ -71,7 +75,7 @@ class GarbageCollector:
         return self._halted if self._is_responsible() else None
 
     def _is_responsible(self) -> bool:
-        return self._node.leading or not isinstance(backend_of(self._storage), S3Storage)
+        return self._node.leading or layers_of(self._storage).bucket is None
 
     def skip_reason(self) -> str | None:
         """Why this node does not sweep at the moment, or None."""

@@ -13,8 +13,8 @@ from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import Storage
-from hexhub.storage.backends import backend_of, replica_cache_of
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.backends import backend_of, layers_of, replica_cache_of
+from hexhub.storage.damage import Damaged
 from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.spool import Spool
 from hexhub.task_runner import Task
@@ -37,19 +37,19 @@ def tasks(node: Node, storage: Storage, size_max: int | None, timings: Timings) 
         return
     yield Task("replica_eviction", lambda: evict(storage, cache, size_max), EVICTION_INTERVAL_S)
     yield Task("replica_sweep", lambda: sweep(node, cache, timings), SWEEP_INTERVAL_S, retry_s=60)
-    if isinstance(storage, PeerStorage):
-        yield Task("replica_upload", storage.supply_voters, UPLOAD_INTERVAL_S)
+    if peers := layers_of(storage).peers:
+        yield Task("replica_upload", peers.supply_voters, UPLOAD_INTERVAL_S)
 
 
 async def evict(storage: Storage, cache: ReplicaCache, size_max: int | None) -> None:
     """Shrink the cache to its limit. Nothing is evicted while the origin is unreachable."""
+    peers = layers_of(storage).peers
     with suppress(Unavailable):
-        if isinstance(storage, PeerStorage) and not storage.on_demand:
-            await cache.evict(0, storage.missing)  # backfill copies these into STORAGE_PATH
-        elif size_max is not None and isinstance(storage, PeerStorage):
-            await cache.evict(size_max, storage.missing_on_quorum)
+        if peers and not peers.on_demand:
+            await cache.evict(0, peers.missing)  # backfill copies these into STORAGE_PATH
         elif size_max is not None:
-            await cache.evict(size_max, backend_of(storage).missing)
+            missing_at_origin = peers.missing_on_quorum if peers else backend_of(storage).missing
+            await cache.evict(size_max, missing_at_origin)
 
 
 async def sweep(node: Node, cache: ReplicaCache, timings: Timings) -> None:
@@ -77,10 +77,8 @@ async def remove_former_cache(
         await cache.load()
         needed = await asyncio.to_thread(lambda: [each for each in referenced if each in cache])
         for checksum in await backend.missing(needed):
-            with suppress(NotFound):  # the cached copy is corrupt
-                blob = await cache.open(checksum)
-                async with spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
-                    await backend.put(spooled)
+            with suppress(NotFound, Damaged):  # the cached copy is corrupt
+                await spool.copy_verified(await cache.open(checksum), checksum, backend.put)
     finally:
         await cache.close()
     await asyncio.to_thread(shutil.rmtree, folder)

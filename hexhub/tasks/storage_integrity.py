@@ -19,12 +19,9 @@ from hexhub.domain.core import objects
 from hexhub.errors import HubError, NotFound, Unavailable
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage
-from hexhub.storage.backends import backend_of, replica_cache_of
+from hexhub.storage.backends import backend_of, layers_of, replica_cache_of
 from hexhub.storage.damage import Damaged, Problem
-from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_cache import bulk_reads
-from hexhub.storage.s3 import S3Storage
 
 SCRUB_INTERVAL_S = 3600
 SCRUB_BYTES_PER_S = 4 << 20
@@ -67,6 +64,7 @@ class StorageIntegrity:
         self._node = node
         self._storage = storage
         self._backend = backend_of(storage)
+        self._layers = layers_of(storage)
         self._damage = storage.damage
         self._refetch = refetch
         self._now = now
@@ -87,7 +85,7 @@ class StorageIntegrity:
         """
         hour, period = int(self._now().timestamp()) // SCRUB_INTERVAL_S, period_days * 24
         elapsed = 1 if self._scrubbed_hour is None else hour - self._scrubbed_hour
-        hashes = self._node.leading or not isinstance(self._backend, S3Storage)
+        hashes = self._node.leading or self._layers.bucket is None
 
         def is_due(checksum: bytes) -> bool:
             return period > 0 and (hour - int.from_bytes(checksum[:4])) % period < elapsed
@@ -139,14 +137,14 @@ class StorageIntegrity:
             report.checked += 1
         report.checked = report.total
         suspects |= await self._without_remote_copy(unseen)
-        if isinstance(self._storage, HybridStorage):
-            await self._storage.unpin(damaged=suspects)
+        if cache := self._layers.bucket_cache:
+            await cache.unpin(damaged=suspects)
         return suspects
 
     async def _without_remote_copy(self, absent: set[bytes]) -> set[bytes]:
         """A replica that fetches on demand lacks an object only if the voters lack it."""
-        if isinstance(self._storage, PeerStorage) and self._storage.on_demand:
-            return await self._storage.missing_on_voters(absent)
+        if (peers := self._layers.peers) and peers.on_demand:
+            return await peers.missing_on_voters(absent)
         return absent
 
     async def _discard_corrupt_cached(
@@ -203,10 +201,10 @@ class StorageIntegrity:
     async def _repair(self, checksum: bytes, rows: list[Record]) -> str | None:
         """Try each source of a good copy. Returns the reason if the object is still damaged."""
         sources: list[Callable[[], Awaitable[None]]] = []
-        if isinstance(self._storage, PeerStorage):
-            sources.append(partial(self._storage.fetch, checksum))
-        if isinstance(self._storage, HybridStorage):
-            sources.append(partial(self._storage.upload_cached, checksum))
+        if peers := self._layers.peers:
+            sources.append(partial(peers.fetch, checksum))
+        if cache := self._layers.bucket_cache:
+            sources.append(partial(cache.upload_cached, checksum))
         sources += [partial(self._refetch, row) for row in rows]
         reason = "no peer, cache or upstream has a copy"
         for source in sources:

@@ -2,6 +2,12 @@
 
 A command only validates and commits a state (`domain/operations/storage_migration.py`). The leader
 then completes the destination in the background, so any step can be interrupted and resumed.
+
+While that state exists, every member opens both storages. STORAGE_TYPE only selects the primary
+one, so the order of restarts is irrelevant. The leader copies once all voters write to both, and
+verifies the remaining storage before the state is deleted. A member may use the target as its
+primary storage only after the copy, so a bucket that is a member's primary storage holds every
+object.
 """
 
 from __future__ import annotations

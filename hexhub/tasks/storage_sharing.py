@@ -1,4 +1,9 @@
-"""Verifies that this node shares its cluster's storage, and refuses writes if it does not."""
+"""Verifies that this node shares its cluster's storage, and refuses writes if it does not.
+
+Markers (`storage/comparison.py`) cannot show which side is wrong, so each verified voter records a
+digest of its storage settings. Voters that still match their record outrank all others, then the
+larger group wins. The losing side refuses writes inside its backend (`storage/member.py`).
+"""
 
 from __future__ import annotations
 

@@ -44,8 +44,7 @@ class BucketBackup:
 
         async def save_object(checksum: bytes) -> int:
             blob = await self._bucket.open(checksum)
-            async with spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
-                await storage.keep(spooled)
+            await spool.copy_verified(blob, checksum, storage.keep)
             return blob.size
 
         return await self._download(folder, save_object, progress)

@@ -25,8 +25,8 @@ from hexhub.domain.core import mail_queue, objects
 from hexhub.errors import NotFound, TooLarge
 from hexhub.schema import Mail
 from hexhub.storage import Spooled, Storage
+from hexhub.storage.backends import layers_of
 from hexhub.storage.damage import Damaged
-from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.spool import Spool
 from hexhub.task_runner import for_each
@@ -72,8 +72,7 @@ class Uploader:
         spool = await asyncio.to_thread(Spool, self._folder)
         status = source.node.status()
         # Reading through the cache would evict the objects that clients use.
-        storage = source.storage
-        storage = storage.bucket if isinstance(storage, HybridStorage) else storage
+        storage = layers_of(source.storage).bucket or source.storage
         missing: list[bytes] = []
         upload = partial(self.stored.upload, bucket)
 
@@ -172,10 +171,7 @@ async def _copy_object(
     try:
         with bulk_reads():
             blob = await storage.open(checksum)
-        async with spool.take(blob.chunks(0, blob.size), blob.size, in_memory=IN_MEMORY) as spooled:
-            if spooled.checksum != checksum:
-                return None
-            await upload(spooled)
-            return spooled.size
+        await spool.copy_verified(blob, checksum, upload, in_memory=IN_MEMORY)
     except (NotFound, Damaged, TooLarge):
         return None
+    return blob.size

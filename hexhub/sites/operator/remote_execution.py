@@ -18,7 +18,7 @@ from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler
 from hexhub.sites.operator import cluster, command_jobs
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.backends import layers_of
 
 
 async def execute(call: Call, handler: Handler) -> StreamResponse:
@@ -57,7 +57,7 @@ def _substitute(call: Call) -> str | None:
 
 def _changes_one_node(call: Call, scope: Scope) -> bool:
     if scope is Scope.STORAGE:
-        return isinstance(call.hub.storage, PeerStorage)
+        return layers_of(call.hub.storage).peers is not None
     if scope is Scope.BACKUPS:
         return call.hub.backups is not None and not isinstance(call.hub.backups, BucketSchedule)
     return scope is Scope.NODE

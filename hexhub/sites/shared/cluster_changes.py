@@ -11,6 +11,9 @@
 Publishing continues throughout. An object from step 5 was stored on a majority of the old voters,
 which always includes one that remains. The mirror stores files without a quorum, so a departing
 member is instructed to send them to another voter.
+
+An object counts as lost only when every reachable member has denied having it. A join removes no
+copy, so it does not wait for objects.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from hexhub.errors import Unavailable
 from hexhub.hub import Hub
 from hexhub.sites.shared import storage_sharing
 from hexhub.sites.shared.cluster_objects import LostObject, ObjectCopy, References, describe_lost
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.backends import layers_of
 
 CATCH_UP_S = 1.0
 POLL_S = 0.05
@@ -51,12 +51,13 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
     for each in unverified:
         if each.name in names:
             raise Unavailable(f"the storage of {each.name} is not verified: {each.detail}")
-    if not isinstance(hub.storage, PeerStorage):
+    peers = layers_of(hub.storage).peers
+    if peers is None:
         return []
-    if await hub.storage.reachability.delays_writes():
+    if await peers.reachability.delays_writes():
         raise Unavailable(f"another voter cannot connect to {node.settings.name} yet")
     copy = ObjectCopy(
-        inventory=hub.storage.inventory,
+        inventory=peers.inventory,
         members=node.members,
         targets=names,
         copies=len(names),

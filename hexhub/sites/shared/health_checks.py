@@ -10,9 +10,8 @@ from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.sites.shared import cluster_members, storage_sharing, takeovers
-from hexhub.storage.backends import backend_of
+from hexhub.storage.backends import layers_of
 from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
-from hexhub.storage.s3 import S3Storage
 
 NOT_REACHED = "not reachable by other voters"
 
@@ -82,8 +81,8 @@ async def _not_ready_reason(hub: Hub) -> str | None:
 
 def _bucket_diagnosis(hub: Hub) -> dict[str, str]:
     """Return `cause` and `fix` if the bucket does not accept writes. They are public."""
-    backend = backend_of(hub.storage)
-    diagnosis = backend.diagnosis if isinstance(backend, S3Storage) else None
+    bucket = layers_of(hub.storage).bucket
+    diagnosis = bucket.diagnosis if bucket else None
     return diagnosis._asdict() if diagnosis else {}
 
 

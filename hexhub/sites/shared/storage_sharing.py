@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hexhub.errors import StateConflict
 from hexhub.hub import Hub
+from hexhub.storage.backends import layers_of
 from hexhub.storage.comparison import FIRST_SCHEMA
 from hexhub.storage.peers import PeerStorage
 from hexhub.tasks.storage_sharing import MISMATCH, MemberStatus, Problem
@@ -23,8 +24,8 @@ def mismatch(hub: Hub) -> str | None:
 
 def replicated_disk(hub: Hub) -> PeerStorage | None:
     """The local storage that receives objects from other members, also during a migration."""
-    if isinstance(hub.storage, PeerStorage):
-        return hub.storage
+    if peers := layers_of(hub.storage).peers:
+        return peers
     sharing = hub.files.migration and hub.files.migration.sharing
     return sharing.pair.disk if sharing and sharing.migration else None
 
@@ -37,7 +38,7 @@ def disk_for_member_change(hub: Hub, *, leaving: bool) -> PeerStorage | None:
     """
     sharing = hub.files.migration and hub.files.migration.sharing
     if not sharing or not (problem := sharing.problem()):
-        return hub.storage if isinstance(hub.storage, PeerStorage) else None
+        return layers_of(hub.storage).peers
     if not leaving:
         raise StateConflict(f"run this command on another member: {problem.message}")
     if migration := sharing.migration:

@@ -1,7 +1,8 @@
 """A node-local, size-limited disk cache of unpacked archives, rebuilt on demand.
 
 Each archive becomes one pack file, named after the archive's checksum. Untrusted file names are
-never used as paths on disk.
+never used as paths on disk. Entries are compressed individually, so a docs page costs one `pread`.
+The least recently opened packs are evicted first.
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ async def test_everything_goes_to_a_bucket_and_comes_back(
     bucket = await S3Storage.connect(await buckets.make_bucket(s3_server))
     report = await migrate(local, bucket, spool, ignore)
     assert (report.wanted, report.copied, report.copied_bytes) == (7, 7, 7000)
-    with patch("hexhub.storage.migrate._compare", side_effect=AssertionError("downloaded")):
+    with patch.object(bucket, "verify", side_effect=AssertionError("downloaded")):
         again = await migrate(local, bucket, spool, ignore)
     assert (again.there, again.copied) == (7, 0)
     back = LocalStorage(tmp_path / "back")

@@ -10,11 +10,8 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.sites.web.admin import jobs, pipeline, usage
 from hexhub.sites.web.common.formatting import pluralize, size
-from hexhub.storage.backends import cache_usage, fetches_on_demand
-from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.peers import PeerStorage
+from hexhub.storage.backends import cache_usage, fetches_on_demand, layers_of
 from hexhub.storage.probe import Step, probe
-from hexhub.storage.s3 import S3Storage
 from hexhub.tasks.jobs import Progress, Work
 
 PROGRESS_BATCH_SIZE = 500
@@ -70,18 +67,17 @@ async def _page(call: Call, steps: list[Step] | None = None) -> Response:
 
 def describe_backend(hub: Hub) -> str:
     """Describe the storage backend, completing the sentence "Tarballs are stored ..."."""
-    storage = hub.storage
-    if isinstance(storage, S3Storage):
-        return f"in the bucket {storage.bucket_name}"
-    if isinstance(storage, HybridStorage):
-        return f"in the bucket {storage.bucket.bucket_name} and cached on this node's disk"
-    if fetches_on_demand(storage):
+    layers = layers_of(hub.storage)
+    if layers.bucket:
+        cached = " and cached on this node's disk" if layers.bucket_cache else ""
+        return f"in the bucket {layers.bucket.bucket_name}{cached}"
+    if fetches_on_demand(hub.storage):
         return "on the disk of every voter and cached on this read replica"
-    if isinstance(storage, PeerStorage) and any(each.replica for each in hub.node.members()):
+    if layers.peers and any(each.replica for each in hub.node.members()):
         return "on the disk of every voter" + (
             " and of this read replica" if hub.node.replica else ""
         )
-    if isinstance(storage, PeerStorage) and len(hub.node.members()) > 1:
+    if layers.peers and len(hub.node.members()) > 1:
         return "on the disk of every cluster member"
     return "on the disk of this node"
 
