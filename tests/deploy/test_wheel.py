@@ -10,6 +10,7 @@ import pytest
 from tests.hexhub.packages import docs, package
 from tests.programs import require
 from tests.support.node import ROOT, RunningNode
+from tests.support.wheel import build_wheel
 
 IMPORT_EVERY_MODULE = """
 import importlib, pkgutil, cluster, hexhub
@@ -33,22 +34,7 @@ def python(tmp_path_factory):
     """The interpreter of an environment that has only the wheel and its dependencies."""
     require("newest-python")
     folder = tmp_path_factory.mktemp("wheel")
-    for name in ("cluster", "docs", "hexhub"):
-        ignored = shutil.ignore_patterns("__pycache__")
-        shutil.copytree(ROOT / name, folder / "src" / name, symlinks=True, ignore=ignored)
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
-        shutil.copy(ROOT / name, folder / "src")
-    run(
-        sys.executable,
-        "-m",
-        "pip",
-        "wheel",
-        "--no-deps",
-        "--no-build-isolation",
-        "./src",
-        cwd=folder,
-    )
-    (wheel,) = folder.glob("*.whl")
+    wheel = build_wheel(tmp_path_factory)
     run(os.path.realpath(shutil.which("newest-python")), "-m", "venv", "venv", cwd=folder)
     python = folder / "venv/bin/python"
     install = ("-m", "pip", "install", "--no-compile", "-c", ROOT / "constraints.txt")

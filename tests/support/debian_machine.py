@@ -19,7 +19,6 @@ from tests.support.node import ROOT, Output, run
 
 HOST = "hub.example.com"
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-TIMEOUT_S = 280.0
 
 # The real file systems are detached before anything is deleted.
 BOOT = f"""
@@ -74,9 +73,7 @@ class DebianMachine:
         spaces = [f"--{option}=/proc/{self._pid}/ns/{name}" for option, name in _NAMESPACES]
         shell = ["bash", "-euo", "pipefail", "-c", f"cd /run/shared\n{script}"]
         environment = {"PATH": PATH, "HOME": "/run/home", "LANG": "C.UTF-8"}
-        return run(
-            ["nsenter", *spaces, *shell], cwd=ROOT, environment=environment, timeout_s=TIMEOUT_S
-        )
+        return run(["nsenter", *spaces, *shell], cwd=ROOT, environment=environment)
 
     def run(self, script: str) -> Output:
         """Run a script in which every command must succeed."""
