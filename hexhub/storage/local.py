@@ -46,6 +46,10 @@ PARTIAL = ".partial"
 """Suffix of an object that is being copied from another file system."""
 ARRIVING = ".arriving"
 """Suffix of a small object that is being written."""
+OWN_FILE = re.compile(
+    rf"({OBJECT_NAME.pattern})(?:(?:-[0-9a-f]{{16}})?(?:\{PARTIAL}|\{ARRIVING}))?"
+)
+"""An object or its temporary file. Before 0.5.0, that name had no random part."""
 FREE_BYTES_MIN = 1 << 20
 VERIFIED_MAX = 100_000
 """How many checksums are remembered as verified by this process."""
@@ -112,6 +116,7 @@ class LocalStorage:
     def __init__(self, folder: Path, *, threads: int = 12, journals: Path | None = None) -> None:
         self._folder = folder
         self._executor = ThreadPoolExecutor(threads, "storage")
+        self._arriving_suffix = _unique(ARRIVING)
         self._verified = _ChecksumCache(VERIFIED_MAX)
         self._recent = _ChecksumCache(RECENT_MAX)
         # Keeps garbage collection from deleting an old object that a put has just reused.
@@ -242,7 +247,7 @@ class LocalStorage:
     def _place(self, checksum: bytes, data: bytes) -> None:
         """Write or replace a small object's file without syncing it."""
         target = self._filename(checksum)
-        arriving = target + ARRIVING
+        arriving = target + self._arriving_suffix
         try:
             _write(arriving, data, os.O_TRUNC)
         except FileNotFoundError:
@@ -335,14 +340,14 @@ class LocalStorage:
         oldest = time.time() - older_than_s
         for path in self._folder.glob("??/*"):
             # Never delete foreign files, such as `lost+found` or those of a backup tool.
-            name = path.name.removesuffix(PARTIAL).removesuffix(ARRIVING)
-            if path.name in keep or not OBJECT_NAME.fullmatch(name):
+            own = OWN_FILE.fullmatch(path.name)
+            if path.name in keep or own is None:
                 continue
             # The file may have been renamed or deleted since it was listed.
             with self._lock, suppress(FileNotFoundError):
                 if path.stat().st_mtime < oldest:
                     path.unlink()
-                    self._discard_state(bytes.fromhex(name))
+                    self._discard_state(bytes.fromhex(own[1]))
                     deleted += 1
         return deleted
 
@@ -483,9 +488,14 @@ def _write(path: str | Path, data: bytes, flags: int) -> None:
         os.close(descriptor)
 
 
+def _unique(suffix: str) -> str:
+    """Members that share a directory write the same object at the same time."""
+    return f"-{secrets.token_hex(8)}{suffix}"
+
+
 def _copy_beside(path: Path, target: Path) -> Path:
     """Copy a file next to `target`. STORAGE_PATH and DATA_DIR may be on different file systems."""
-    copy = target.with_name(target.name + PARTIAL)
+    copy = target.with_name(target.name + _unique(PARTIAL))
     try:
         shutil.copyfile(path, copy)
         _sync(copy)

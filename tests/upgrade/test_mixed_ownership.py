@@ -34,7 +34,8 @@ def test_an_upgrade_and_a_failover_need_no_claim(tmp_path):
         first, *rest = cluster
         first.create_user("mara")
         key = first.create_key("mara", "api")
-        first.must_publish(package("acorn"), key)
+        # Before 0.5.0, a publish can fail because the nodes use the same temporary file.
+        until(lambda: first.publish(package("acorn"), key).status == 201, "a publish")
         assert_owner(cluster)
         for node in rest:
             upgrade(node, cluster)

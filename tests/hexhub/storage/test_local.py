@@ -40,6 +40,41 @@ def spool(tmp_path: Path) -> Spool:
     return Spool(tmp_path / "spool")
 
 
+@pytest.mark.parametrize("journaled", [True, False], ids=["small", "from another file system"])
+async def test_nodes_that_share_a_directory_store_one_object_at_once(
+    folder, spool, tmp_path, monkeypatch, journaled
+):
+    rename, both_have_written = os.rename, threading.Barrier(2, timeout=120)
+
+    def rename_together(source, target):
+        if Path(target).parent.parent == folder:
+            if Path(source).parent != Path(target).parent:
+                raise OSError(errno.EXDEV, "another file system")
+            both_have_written.wait()
+        rename(source, target)
+
+    monkeypatch.setattr(os, "rename", rename_together)
+    nodes = [LocalStorage(folder, journals=tmp_path / name if journaled else None) for name in "ab"]
+    try:
+        await asyncio.gather(*(node.put(spool.small(b"shared")) for node in nodes))
+    finally:
+        for node in nodes:
+            await node.close()
+    assert [path.read_bytes() for path in folder.glob("??/*")] == [b"shared"]
+
+
+async def test_a_sweep_deletes_the_temporary_files_of_every_release(storage, folder):
+    name = "ab" * 32
+    ours = [name + each for each in (".partial", ".arriving", f"-{'0' * 16}.arriving")]
+    (folder / "ab").mkdir(parents=True)
+    for each in (*ours, f"{name}-backup.partial"):
+        (folder / "ab" / each).touch()
+        os.utime(folder / "ab" / each, (0, 0))
+
+    assert await storage.sweep([bytes.fromhex(name)], older_than_s=DAY_S) == len(ours)
+    assert os.listdir(folder / "ab") == [f"{name}-backup.partial"]
+
+
 async def _chunks(*pieces: bytes) -> AsyncIterator[bytes]:
     for piece in pieces:
         yield piece
