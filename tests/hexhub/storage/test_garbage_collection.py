@@ -196,18 +196,15 @@ def test_the_safety_limit(garbage, in_use, is_implausible):
     ],
 )
 async def test_a_sweep_needs_ownership_every_voter_and_for_a_bucket_the_leader(
-    monkeypatch, in_bucket, leading, unreachable, sweeps
+    in_bucket, leading, unreachable, sweeps
 ):
-    backend = Mock(S3Storage) if in_bucket else Mock()
-    monkeypatch.setattr("hexhub.tasks.garbage_collection.backend_of", lambda storage: backend)
+    storage = Mock(S3Storage if in_bucket else None, sweep=AsyncMock(return_value=1))
     members = [
         SimpleNamespace(name=name, replica=name == "replica", reachable=name != unreachable)
         for name in ("voter", "replica")
     ]
     node = Mock(leading=leading, members=lambda: members, store=AsyncMock())
-    collector = GarbageCollector(
-        node, Mock(sweep=AsyncMock(return_value=1)), AsyncMock(), Timings()
-    )
+    collector = GarbageCollector(node, storage, AsyncMock(), Timings())
     collector.plan = AsyncMock(return_value=Plan(set(), 0, 0.0, 1, 1, []))
     assert await collector.sweep(0) == sweeps
     collector.ownership.require_exclusive.side_effect = DeletionRefused("another hub owns it")
