@@ -12,13 +12,13 @@ from hexhub import schema as s
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.cached_files import with_path
 from hexhub.formats.checksum import sha256
+from tests.aged_hub.nodes import eventually
 from tests.aged_hub.site import Site
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.support import aged_hub as aged
 from tests.support.aged_hub import ADMIN, LARGE_ORG
 from tests.support.origins import Origin
-from tests.support.polling import eventually
 from tests.support.source_registry import Registry
 
 CONFIGURED = "configured"

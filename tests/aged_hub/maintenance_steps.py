@@ -10,12 +10,11 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
 from hexhub import schema as s
-from tests.aged_hub.nodes import Node
+from tests.aged_hub.nodes import Node, eventually
 from tests.aged_hub.site import Site
 from tests.end_to_end.minio import Minio
 from tests.ports import free_ports
 from tests.support import aged_hub as aged
-from tests.support.polling import eventually
 
 NEW_SECRET = "fedcba9876543210" * 4
 

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from unittest.mock import patch
 
@@ -23,11 +24,12 @@ from hexhub.task_runner import Task
 from hexhub.timings import Timings
 from tests.aged_hub.ledger import Ledger
 from tests.hexhub.hubs import quiet_log
+from tests.support import polling
 from tests.support.clock import ManualClock
-from tests.support.polling import eventually
 
 PATIENCE_S = 900.0
 """One task or request may process the whole hub, which takes minutes on a busy machine."""
+eventually = partial(polling.eventually, patience_s=PATIENCE_S)
 FAST_HASHER = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
 
 _node: ContextVar[Node] = ContextVar("node")
@@ -108,8 +110,7 @@ class Node:
         for task in self._tasks.values():
             task.wake.set()
         for name, runs in wanted.items():
-            what = f"the task {name} has run"
-            await eventually(lambda n=name, r=runs: self._ended[n] >= r, what, PATIENCE_S)
+            await eventually(lambda n=name, r=runs: self._ended[n] >= r, f"the task {name} has run")
         await asyncio.sleep(0.05)  # the runner records a failure after the step has ended
         failed = {
             name: each.last_error

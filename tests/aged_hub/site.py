@@ -15,14 +15,13 @@ from aiohttp import ClientSession, ClientTimeout, UnixConnector
 
 from hexhub import schema as s
 from hexhub.local import control_socket
-from tests.aged_hub.nodes import PATIENCE_S, Node
+from tests.aged_hub.nodes import PATIENCE_S, Node, eventually
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.cli import commands
 from tests.hexhub.hubs import Answer, Person, TestHub
 from tests.hexhub.mail.servers import Mailbox
 from tests.support import aged_hub as aged
 from tests.support.issuer import TestIssuer
-from tests.support.polling import eventually
 from tests.support.provider import TestProvider
 from tests.support.receiver import Receiver
 
