@@ -65,11 +65,7 @@ async def enforce(
 
 def _caches_in_storage_path(config: Config, storage: Storage) -> bool:
     """Whether cache eviction would delete objects of the second storage."""
-    return (
-        layers_of(storage).bucket_cache is not None
-        and replica_cache_of(storage) is None
-        and not (config.storage_path / MARKERS).exists()
-    )
+    return replica_cache_of(storage) is None and not (config.storage_path / MARKERS).exists()
 
 
 async def _open_second_disk(config: Config, node: Node, spool: Spool, clock: Clock) -> MemberDisk:
