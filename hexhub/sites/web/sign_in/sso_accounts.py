@@ -8,6 +8,7 @@ from aiohttp.web import Response, StreamResponse
 
 from cluster import Transaction
 from hexhub.domain.accounts import sessions
+from hexhub.domain.core import encryption
 from hexhub.domain.sso import identities, managed_accounts, providers, removed_groups, scim
 from hexhub.errors import Errors, Invalid, MemberTooOld, NotFound
 from hexhub.http.call import Call
@@ -41,11 +42,18 @@ def require_provider(call: Call) -> ProviderSettings:
     return settings
 
 
+def _require_current_secret(call: Call) -> None:
+    """Refuse before any write. The store would reject only the last one, which has the token."""
+    with call.hub.store.view() as view:
+        encryption.require_current(view, call.hub.keys.root)
+
+
 async def record_sign_in(call: Call, person: ProviderUser, username: str) -> bool:
     """Record the sign-in and apply the user's group mappings.
 
     Returns whether the account is active. Signing in can reactivate it.
     """
+    _require_current_secret(call)
     hub, token = call.hub, person.refresh_token
     kept = sso_rechecks.encrypt_token(hub.store, hub.keys.root, token) if token else None
 
@@ -72,6 +80,7 @@ async def link_provisioned_account(call: Call, person: ProviderUser) -> Identity
     with call.hub.store.view() as view:
         if scim.pending_account(view, person.issuer, person.directory_id) is None:
             return None
+    _require_current_secret(call)
     return await call.hub.store.transact(
         scim.link,
         call.origin,
@@ -114,6 +123,7 @@ async def _create(
     call: Call, newcomer: UnlinkedIdentity, username: str, address: str
 ) -> StreamResponse:
     """Create the account and sign in. Raises Invalid for an unusable username or email."""
+    _require_current_secret(call)
     hub, person = call.hub, newcomer.person
     proved = person.address_verified and address == person.address
     user = await hub.store.transact(
@@ -213,6 +223,7 @@ async def link(call: Call) -> StreamResponse:
     if newcomer is None:
         return pages.redirect("/dashboard/sso")
     person = newcomer.person
+    _require_current_secret(call)
     try:
         await call.hub.store.transact(
             identities.link,

@@ -10,6 +10,7 @@ import structlog
 from joserfc import jwt
 from joserfc.jwk import RSAKey
 
+from hexhub.backup import reencryption
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
 from hexhub.schema import Identity, User
@@ -76,6 +77,12 @@ async def test_the_first_sign_in_makes_an_account_and_the_next_finds_it(hub, acm
     assert "mara" in (await other.get("/dashboard")).text
     assert [row.username for row in rows(hub, User)] == ["mara"]
     assert [row.name for row in rows(hub, Identity)] == ["mara.lee"]
+
+
+async def test_a_node_with_a_rotated_secret_creates_no_account(hub, acme, browser):
+    await reencryption.rotate(hub.hub.store, hub.hub.keys.root, b"n" * 64)
+    assert (await visit(browser, acme)).status == 503
+    assert rows(hub, User) == rows(hub, Identity) == []
 
 
 async def test_what_only_userinfo_tells_counts(hub, acme, browser):
