@@ -63,7 +63,7 @@ groups:
       - alert: HexHubTablesDiffer
         expr: hexhub_tables_differing_members{job="hexhub"} > 0
         labels: {severity: page}
-        annotations: {summary: "{{ $labels.instance }} found members with different rows: see docs/operations/table-integrity.md#members-with-different-rows"}
+        annotations: {summary: "{{ $labels.instance }} found members with different rows: see docs/operations/storage-verification.md#members-with-different-rows"}
       - alert: HexHubTablesUnchecked
         expr: >-
           hexhub_tables_unchecked_members{job="hexhub"} > 0

@@ -19,7 +19,7 @@ GROUPS = {
 """The first setting of each group."""
 
 ESSENTIAL = ("url", "behind_proxy", "backup_dir", "anonymous_read")
-"""The settings of docs/operations/first-day.md, which the reference lists first."""
+"""The settings of docs/operations/production.md, which the reference lists first."""
 
 # Declared first only because the defaults of other settings depend on it.
 _LISTED_LAST = "hex_test_mode"

@@ -1,6 +1,6 @@
 """Converts a package tarball to the objects of one parentless Git commit.
 
-Lock files pin the commit ID, so the format is frozen (docs/protocol/git.md#commit-format). That
+Lock files pin the commit ID, so the format is frozen (docs/contributing/protocol/git.md#commit-format). That
 includes the omitted paths, which is why dulwich's evolving path validation is not used.
 """
 

@@ -1,6 +1,6 @@
 """Handles every request: parse, find the route, run its site's pipeline, respond, log, count.
 
-The order is a contract (docs/protocol/api.md#order-of-checks): bodies are decoded before routes are
+The order is a contract (docs/contributing/protocol/api.md#order-of-checks): bodies are decoded before routes are
 looked up.
 """
 

@@ -38,7 +38,7 @@ HEXPM_KEY = (
     "xr+FZceFbpMwzTNs4g3d4tLNUcbKAIH40wIDAQAB"
 )
 """hex.pm's public key (SubjectPublicKeyInfo); its fingerprint is in
-docs/protocol/registry.md#the-public-key."""
+docs/contributing/protocol/registry.md#the-public-key."""
 
 
 @cache

@@ -1,4 +1,4 @@
-"""Serves each hosted package as a read-only Git remote, for Gleam (docs/protocol/git.md).
+"""Serves each hosted package as a read-only Git remote, for Gleam (docs/contributing/protocol/git.md).
 
 Responses are never cached, and every request checks access and rules again.
 """

@@ -15,7 +15,7 @@ def encode(term: Term) -> bytes:
 
 
 def decode(body: bytes) -> Term:
-    """An answer's body; any tag or atom outside docs/protocol/api.md#erlang-terms is an AssertionError."""
+    """An answer's body; any tag or atom outside docs/contributing/protocol/api.md#erlang-terms is an AssertionError."""
     assert body[:1] == b"\x83", f"not an external term: {body[:40]!r}"
     term, end = _decode(body, 1)
     assert end == len(body), "bytes behind the term"

@@ -1,4 +1,4 @@
-"""The disaster recovery drills, with the commands of docs/operations/s3-backups.md and backup.md."""
+"""The disaster recovery drills, with the commands of docs/operations/backup.md and backup.md."""
 
 import re
 import select

@@ -1,4 +1,4 @@
-"""The settings and commands of docs/operations/first-day.md, on a new node."""
+"""The settings and commands of docs/operations/production.md, on a new node."""
 
 from __future__ import annotations
 

@@ -30,6 +30,6 @@ def test_every_setting_is_in_one_table_with_the_prefix(tmp_path: Path) -> None:
 
 
 def test_the_settings_of_the_first_day_come_first() -> None:
-    first_day = documented_names((ROOT / "docs/operations/first-day.md").read_text("utf-8"))
+    first_day = documented_names((ROOT / "docs/operations/production.md").read_text("utf-8"))
     assert len(first_day) == 4
     assert documented_names(page())[:4] == first_day

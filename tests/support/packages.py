@@ -1,4 +1,4 @@
-"""Package tarballs for tests, written from docs/protocol/tarball.md and by no code of the hub."""
+"""Package tarballs for tests, written from docs/contributing/protocol/tarball.md and by no code of the hub."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from hexhub.cli.diagnostics.checks_local import Finding
 
-MANUAL = "see docs/operations/copies-and-rollbacks.md"
+MANUAL = "see docs/operations/ownership.md#copied-and-rolled-back-nodes"
 
 
 def identity_findings(state: dict[str, Any]) -> Iterator[Finding]:

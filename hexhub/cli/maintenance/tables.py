@@ -15,7 +15,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json, format_table, sh
 
 TIMEOUT_S = 3600.0
 DIGEST_LENGTH = 16
-MANUAL = "docs/operations/table-integrity.md"
+MANUAL = "docs/operations/storage-verification.md#table-integrity"
 
 
 @click.group("tables", cls=CommandGroup)

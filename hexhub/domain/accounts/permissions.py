@@ -1,6 +1,6 @@
 """Authorization: the permissions of a credential, and its owner's roles and ownerships.
 
-The rules are a contract: docs/protocol/api.md#authorization.
+The rules are a contract: docs/contributing/protocol/api.md#authorization.
 """
 
 from __future__ import annotations

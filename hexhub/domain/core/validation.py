@@ -138,7 +138,7 @@ RESERVED_PACKAGES = frozenset(
         "repos",
     ]
 )
-"""docs/protocol/api.md#reserved-package-names lists them by category."""
+"""docs/contributing/protocol/api.md#reserved-package-names lists them by category."""
 
 
 def text(value: object) -> str | None:

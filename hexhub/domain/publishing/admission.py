@@ -2,7 +2,7 @@
 
 `CHECKS` states which rule applies to which action. Callers authorize the user, call `check` and
 write the rows in one transaction. The order of checks and the messages that hex.pm also has are a
-contract: docs/protocol/api.md#publishing.
+contract: docs/contributing/protocol/api.md#publishing.
 """
 
 from __future__ import annotations

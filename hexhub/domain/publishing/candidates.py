@@ -1,7 +1,7 @@
 """Validates the metadata of a release that is being published.
 
 The order of checks (package, then release) and their messages are a contract:
-docs/protocol/api.md#publishing. Checks that read tables are in `admission`.
+docs/contributing/protocol/api.md#publishing. Checks that read tables are in `admission`.
 """
 
 from __future__ import annotations

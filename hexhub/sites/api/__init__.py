@@ -79,7 +79,7 @@ def _wants_no_page(request: BaseRequest) -> bool:
 
 
 def routes() -> Iterator[Route]:
-    """Yield all API routes. See docs/protocol/api.md#the-api-at-the-root."""
+    """Yield all API routes. See docs/contributing/protocol/api.md#the-api-at-the-root."""
     for resource in RESOURCES:
         yield from resource.routes.under("/api")
     yield from openapi.routes.under("/api")

@@ -1,4 +1,4 @@
-"""The overview's checklist: the remaining steps of docs/operations/first-day.md."""
+"""The overview's checklist: the remaining steps of docs/operations/production.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who gets which answer from each endpoint: docs/protocol/api.md#access-by-endpoint, by kind of caller."""
+"""Who gets which answer from each endpoint: docs/contributing/protocol/api.md#access-by-endpoint, by kind of caller."""
 
 from __future__ import annotations
 

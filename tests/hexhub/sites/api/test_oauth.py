@@ -1,4 +1,4 @@
-"""OAuth: every table of docs/protocol/api.md#oauth, and tokens that must not count."""
+"""OAuth: every table of docs/contributing/protocol/api.md#oauth, and tokens that must not count."""
 
 from __future__ import annotations
 

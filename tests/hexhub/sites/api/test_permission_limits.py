@@ -1,4 +1,4 @@
-"""Limited roles and permissions stay within what docs/permissions.md allows them."""
+"""Limited roles and permissions stay within what docs/organizations.md allows them."""
 
 import asyncio
 import json

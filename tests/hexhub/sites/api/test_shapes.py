@@ -1,4 +1,4 @@
-"""The objects of the API, compared whole with docs/protocol/api.md#examples."""
+"""The objects of the API, compared whole with docs/contributing/protocol/api.md#examples."""
 
 from __future__ import annotations
 

@@ -257,10 +257,10 @@ topics:
     REST API, HTTP API, automation, scripts, OpenAPI, Swagger, endpoints, IP allowlist,
     restrict admin access, Terraform provider, VPN, manage users with a script,
     create users with the API, admin endpoints
-  advisories: >-
+  package-rules#security-advisories: >-
     OSV, CVE, vulnerability database, advisory feed, mix hex.audit, import advisory,
     internal advisory, own advisories, upload advisory
-  announcements: >-
+  email#announcements: >-
     notice, banner, broadcast message, maintenance message, message of the day, MOTD,
     planned maintenance, notify all users, message to developers
   api: >-
@@ -306,7 +306,7 @@ topics:
   configuration-as-code: >-
     declarative, infrastructure as code, IaC, Terraform, Ansible, Pulumi, YAML, apply, export,
     drift, version control, manage from Git, bootstrap, provision organizations, reproducible setup
-  dependency-policies: mix hex.policy, organization policy, client-side policy, overrides
+  package-rules#dependency-policies: mix hex.policy, organization policy, client-side policy, overrides
   developers: >-
     getting started, quick start, publish a package, first package, new version, mix hex.publish,
     fetch a private package, install a package, add a dependency, mix.exs, mix deps.get,
@@ -326,7 +326,7 @@ topics:
     SMTP, send email, email not sent, email not arriving, notifications, sender address, relay,
     unsubscribe, SES, email not verified, verify email address, verification link, invitation email,
     password reset email, test email, spam, Gmail, notification preferences
-  feeds: RSS, Atom, subscribe, follow a package, README badge, version badge, shields
+  webhooks#feeds-and-badges: RSS, Atom, subscribe, follow a package, README badge, version badge, shields
   gleam: >-
     gleam publish, gleam add, gleam.toml, manifest.toml, Git dependency, netrc, Gleam errors,
     upload tarball with curl
@@ -334,12 +334,12 @@ topics:
     docs, HexDocs, ExDoc, private docs, read docs, search docs, docs URL, docs domain, DOCS_HOST,
     share docs, docs missing, host docs, view docs, docs for older versions, docs access,
     docs sign-in, custom domain, docs subdomain, publish docs, Gleam docs, EDoc
-  licenses: license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
+  package-rules#license-rules: license policy, block license, GPL, AGPL, SPDX, license compliance, legal, allowed licenses
   limitations: >-
     unsupported, known issues, missing features, SAML, LDAP, encryption at rest, npm, PyPI,
     Python packages, Maven, NuGet, Cargo, other ecosystems, other package formats, Ruby, Java,
     Go modules, Rust, container images, generic artifacts, passkeys, roadmap
-  lockout-warnings: save anyway, confirmation
+  accounts#lockout-warnings: save anyway, confirmation
   mirror: >-
     cache hex.pm, proxy, upstream, HEX_MIRROR, HEX_CDN, hex.pm outage, air gap, offline, prefetch,
     dependency confusion, reserve names, merged repository, evict cache, clear cache, cache size,
@@ -355,7 +355,7 @@ topics:
   vendor-repositories: >-
     Oban Pro, paid packages, commercial packages, third-party repository, multiple upstreams,
     second upstream, license key, expired license, mirror a hex.pm organization
-  mirror-freshness: >-
+  mirror#mirror-freshness-and-polling: >-
     cache expiry, cache lifetime, TTL, stale cache, refresh, sync interval,
     new hex.pm release not showing, delay, how often, how long, outdated, upstream outage,
     upstream timeout, retries, bandwidth, latest version missing, force refresh, cache invalidation,
@@ -380,13 +380,13 @@ topics:
     pin versions, unblock, firewall for packages, compromised package, bad version, new packages
   performance: >-
     benchmarks, throughput, memory, CPU, slow, capacity, how many requests, load test, scale, sizing
-  permissions: >-
+  organizations#roles-and-permissions-rbac: >-
     access control, who can publish, restrict access, admin, administrator, maintainer,
     per-package access, key permissions, least privilege, 403 forbidden, not authorized,
     grant access, share package, external users, customers, teams, groups, access denied,
     insufficient permissions, restrict publishing, read-only access, write access,
     grant administrator role, who can delete, access to a single package
-  projects: >-
+  vulnerability-gate#projects-and-sboms: >-
     upload lock file, which applications use a package, reverse dependencies,
     affected by vulnerability, impact, inventory, alerts, track dependencies, SBOM, CycloneDX, SPDX,
     export dependency list, Dependency-Track, vulnerability alerts, new vulnerabilities,
@@ -394,14 +394,14 @@ topics:
   rate-limits: >-
     429, rate limit exceeded, block IP address, IP allowlist, exempt network, CIDR, failed sign-in
     attempts, abuse, DDoS
-  removing-packages: >-
+  retention#removing-and-moving-packages: >-
     delete package, delete release, permanently, delete organization, move package, rename package,
     promote, takedown, transfer to another organization, hard delete, remove sensitive release,
     reuse name, delete repository, move to another organization, make a private package public
   retention: >-
     delete old releases, clean up, prereleases, expire releases, restore release, save disk space,
     unused releases, undelete, deleted by accident
-  scim: >-
+  sso#scim-provisioning: >-
     provision users, deprovision, sync users, sync groups, directory sync, Okta, Entra ID,
     automatic accounts, bulk create users
   secret-scanning: >-
@@ -442,18 +442,18 @@ topics:
     move to another machine, scale, how many nodes, single node to cluster, cluster port,
     cannot join, leader election, consistency, node down, availability zones, move to a new server,
     two nodes, maintenance mode, replication lag, out of sync
-  operations/copies-and-rollbacks: VM snapshot, volume snapshot, clone, diverged history, staging copy
-  operations/data-growth: >-
+  operations/ownership#copied-and-rolled-back-nodes: VM snapshot, volume snapshot, clone, diverged history, staging copy
+  operations/storage#data-growth-and-disk-usage: >-
     batches, database size, table growth, transaction limit, disk usage, disk space, sizing,
     capacity planning, growth per year, large data directory
   operations/docker: >-
     Docker Compose, docker run, image, volume, run locally, Docker Hub, official image, demo,
     persistent data, read-only file system
-  operations/first-day: >-
+  operations/production#first-day-as-an-operator: >-
     getting started, initial setup, first administrator, administrator account, essential settings,
     set up the hub, anonymous access, onboard a team, private hub, require a key to download,
     recommended setup, small team, admin UI, admin panel, administration pages
-  operations/garbage-collection: GC, sweep, reclaim disk space, unreferenced objects, orphaned files
+  operations/storage-verification#garbage-collection: GC, sweep, reclaim disk space, unreferenced objects, orphaned files
   operations/install: >-
     quick start, system requirements, install the CLI, pip, pipx, uv, systemd service, Linux, macOS,
     Windows, ARM, Python version, data directory, database, first administrator, run locally,
@@ -476,7 +476,7 @@ topics:
     Cloudsmith, JFrog, mini_repo, MiniRepo, Gemfury, mix hex.registry build, static registry,
     old server, move packages from hex.pm, keep version history, self-hosted registry,
     Git dependencies, GitHub Packages
-  operations/outbound: >-
+  operations/reverse-proxy#outbound-proxy-and-custom-ca: >-
     HTTPS_PROXY, TLS inspection, MITM, outgoing connections, internet access, phone home, telemetry,
     SSRF, behind a proxy, proxy authentication, cannot reach hex.pm, egress firewall, analytics,
     usage data
@@ -484,7 +484,7 @@ topics:
   operations/production: >-
     Ubuntu, Linux, systemd, VPS, EC2, bare metal, Caddy, automatic certificate, run in production,
     cloud VM, Hetzner, DigitalOcean
-  operations/production-checklist: >-
+  operations/production#production-checklist: >-
     hardening, security, secure, best practices, go live, production ready, going live,
     secure by default, expose to the internet, security review, threat model
   operations/read-replicas: >-
@@ -492,13 +492,13 @@ topics:
     latency, scale reads, standby, multiple regions, multiple data centers, multiple sites,
     close to CI, secondary, read-only node, distributed team
   operations/remote-administration: hexhub login, CLI from a laptop, without SSH, remotely
-  operations/remote-jobs: job attach, long-running, select a node
+  operations/remote-administration#remote-commands-nodes-jobs-and-file-transfers: job attach, long-running, select a node
   operations/reverse-proxy: >-
     HTTPS, certificate, renew certificate, nginx, Caddy, HAProxy, behind a proxy, X-Forwarded-For,
     public URL, host name, subpath, path prefix, expose, plain HTTP, loopback, mTLS,
     change host name, custom domain, 413, body size, port 443, client IP address,
     wrong URL in links, listens on localhost, mixed content, Let's Encrypt
-  operations/s3-backups: off-site backup, point-in-time restore, PITR, continuous backup, bucket
+  operations/backup#incremental-backups-to-s3: off-site backup, point-in-time restore, PITR, continuous backup, bucket
   operations/secret-rotation: SECRET_KEY_BASE, master key, encryption key
   operations/signing-key-rotation: >-
     registry signature, new public key, fingerprint changed, could not verify authenticity, RSA,
@@ -510,7 +510,7 @@ topics:
     NoSuchBucket, SignatureDoesNotMatch, botocore, presigned URL, local disk, S3 outage, CloudFront,
     uploaded files, tarball location
   operations/storage-verification: corrupt tarball, missing objects, damaged files, scrub, integrity
-  operations/table-integrity: corrupt database, damaged tables, LMDB, rebuild
+  operations/storage-verification#table-integrity: corrupt database, damaged tables, LMDB, rebuild
   operations/upgrade: >-
     update the hub, new HexHub version, roll back, downgrade, without downtime, release notes,
     changelog, breaking changes, schema migration, latest HexHub, skip versions, failed upgrade,
@@ -524,11 +524,11 @@ page_weights:
   performance: 0.8
   operations/background-tasks: 0.7
   operations/ownership: 0.9
-  operations/remote-jobs: 0.75
-  protocol/README: 0.6
-  protocol/api: 0.6
-  protocol/docs-archives: 0.6
-  protocol/git: 0.6
-  protocol/mirror: 0.6
-  protocol/registry: 0.6
-  protocol/tarball: 0.6
+  operations/remote-administration#remote-commands-nodes-jobs-and-file-transfers: 0.75
+  contributing/protocol/README: 0.6
+  contributing/protocol/api: 0.6
+  contributing/protocol/docs-archives: 0.6
+  contributing/protocol/git: 0.6
+  contributing/protocol/mirror: 0.6
+  contributing/protocol/registry: 0.6
+  contributing/protocol/tarball: 0.6

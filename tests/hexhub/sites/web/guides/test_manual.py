@@ -61,7 +61,9 @@ async def test_released_urls_still_resolve(hub):
             response = await browser.get(f"/help/manual/{name}{suffix}")
             assert (response.status, response.location) == (301, f"/help/manual/{target}")
         path, _, anchor = response.location.partition("#")
-        assert f'id="{anchor}"' in (await browser.get(path)).text
+        moved = await browser.get(path)
+        assert moved.status == 200, name
+        assert not anchor or f'id="{anchor}"' in moved.text, name
     for guide in ("start", "publishing", "private", "mirror", "docs", "api"):
         response = await browser.get(f"/help/{guide}")
         assert response.status == 200
