@@ -100,7 +100,12 @@ class NodeState:
         if self.node.former_member and not self.node.superseded:
             return FORMER_MEMBER
         if reason := self.node.suspended:
-            return State("suspended", reason, reason, "see docs/operations/ownership.md#copied-and-rolled-back-nodes")
+            return State(
+                "suspended",
+                reason,
+                reason,
+                "see docs/operations/ownership.md#copied-and-rolled-back-nodes",
+            )
         return ACTIVE if self.evidence is None else self._describe(self.evidence)
 
     def _describe(self, evidence: Evidence) -> State:

@@ -54,7 +54,7 @@ async def apply_to_each(
                 if group_roles.would_change(view, name, people[name], source, given_by)
             }
         if late:
-            full |= await store.revoke(group_roles.apply_to_each, late, source, now)
+            full |= await store.transact(group_roles.apply_to_each, late, source, now)
             now += NEXT
         await asyncio.sleep(0)
     return full
@@ -146,7 +146,7 @@ async def apply_move(store: Store, issuer: str, required_group: str | None, now:
     """Apply the directory's state to the accounts of earlier issuer URLs."""
     steps = await table_scans.read_in_thread(store, issuer_moves.plan, issuer)
     while steps:
-        done = await store.revoke(issuer_moves.apply, steps[:BATCH_SIZE], required_group, now)
+        done = await store.transact(issuer_moves.apply, steps[:BATCH_SIZE], required_group, now)
         steps, now = steps[done:], now + NEXT
 
 

@@ -93,7 +93,7 @@ async def check_due_users(store: Store, provider: Provider, root: bytes, now: da
                     failures, last_success = 0, now
                 except InvalidGrant:
                     failures = 0
-                    await store.revoke(
+                    await store.transact(
                         rechecks.reject_token, row, settings.name, settings.grace, now
                     )
                 except (IssuerUnavailable, SignInError, BadToken) as error:
@@ -104,7 +104,9 @@ async def check_due_users(store: Store, provider: Provider, root: bytes, now: da
                     if await store.transact(
                         rechecks.record_failure, row, _cause(error), last_success, now
                     ):
-                        await store.revoke(rechecks.lapse, row, settings.name, settings.grace, now)
+                        await store.transact(
+                            rechecks.lapse, row, settings.name, settings.grace, now
+                        )
 
 
 async def _check_user(
@@ -159,7 +161,7 @@ async def exclude(store: Store, settings: ProviderSettings, row: Identity, now: 
     with store.view() as view:
         was_member = settings.required_group in group_roles.groups_of_user(view, row.username)
     grace = timedelta() if was_member else settings.grace
-    await store.revoke(rechecks.exclude, row, settings.name, grace, now)
+    await store.transact(rechecks.exclude, row, settings.name, grace, now)
 
 
 async def exclude_removed_members(
@@ -175,7 +177,7 @@ async def exclude_removed_members(
         suspension.add(tx, OPERATOR, username, PROVIDER, now)
 
     for username in usernames:
-        await store.revoke(exclude_member, username)
+        await store.transact(exclude_member, username)
 
 
 async def suspend_overdue(store: Store, provider: Provider, now: datetime) -> None:
@@ -198,7 +200,7 @@ async def suspend_overdue(store: Store, provider: Provider, now: datetime) -> No
     with Batch() as batch:
         for row in overdue:
             with batch.item(row.username):
-                await store.revoke(rechecks.suspend, row, now)
+                await store.transact(rechecks.suspend, row, now)
                 structlog.get_logger().warning(
                     "account suspended by SSO re-check", username=row.username
                 )

@@ -29,7 +29,12 @@ def check_backups(options: Options) -> Iterator[Finding]:
         yield Finding(ABOUT, "bad", problem, RUN)
         return
     if warning := latest.get("warning"):
-        yield Finding("backup retention", "bad", warning, "see docs/operations/backup.md#incremental-backups-to-s3")
+        yield Finding(
+            "backup retention",
+            "bad",
+            warning,
+            "see docs/operations/backup.md#incremental-backups-to-s3",
+        )
     times = [each["created_at"] for each in status["backups"] if each["complete"]]
     if latest and not status["location"].startswith("s3://"):
         times.append(latest["at"])  # the file may be in another member's directory

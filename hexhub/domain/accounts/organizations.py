@@ -194,7 +194,9 @@ def set_role(
     validation.check({"role": _role_problem(role)})
     effective = memberships.set_manual_role(tx, name, user.username, str(role))
     changed = msgspec.structs.replace(member, role=str(effective))
-    if changed != member:
+    if changed == member:
+        tx.mark_revocation()  # may repeat a demotion
+    else:
         audit_membership(
             tx, origin, "organization.member.role", organization, user, changed.role, now
         )
@@ -223,6 +225,7 @@ def remove_member(
 
     Raises Invalid for a purely group-based membership, the last member and the last administrator.
     """
+    tx.mark_revocation()
     organization = find(tx, name)
     try:
         user = users.find_public(tx, who)

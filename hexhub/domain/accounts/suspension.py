@@ -35,6 +35,7 @@ def add(tx: Transaction, origin: Origin, username: str, source: str, now: dateti
 
     Sessions, their tokens and one-time links are revoked. API keys are only refused.
     """
+    tx.mark_revocation()
     user = users.find(tx, username)
     current = suspension_state.sources(tx, user)
     if source in current:

@@ -120,6 +120,7 @@ def revoke(tx: Transaction, origin: Origin, owner: str, name: str, now: datetime
 
 def revoke_all(tx: Transaction, origin: Origin, owner: str, now: datetime) -> None:
     """Revoke all active keys of an owner."""
+    tx.mark_revocation()
     if has_live(tx, owner, now):
         bulk_revocation.revoke(tx, owner, KEYS, now, origin=origin)
         _notify_owner(tx, owner, "keys_revoked", "", now)

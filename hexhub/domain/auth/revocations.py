@@ -1,8 +1,10 @@
 """Classifies row changes that take access away.
 
 The store applies these rules to every transaction. A transaction that matches is acknowledged only
-after no cluster member can still authorize with the old rows, whichever handler started it. Call
-`Transaction.mark_revocation` for a revocation that is not visible in one of these tables.
+after no cluster member can still authorize with the old rows, whichever handler started it. Request
+handlers therefore never choose. A domain function calls `Transaction.mark_revocation` if its
+revocation is not visible in these tables, or if repeating it succeeds without a change: the first
+attempt may have committed without being confirmed.
 """
 
 from __future__ import annotations
@@ -13,7 +15,18 @@ from typing import Any
 from cluster import Record
 from hexhub.domain.accounts.memberships import ROLES
 from hexhub.domain.accounts.permissions import LEVELS
-from hexhub.schema import Key, Membership, Organization, Owner, Publisher, Session, Token, User
+from hexhub.schema import (
+    AcceptedAdvisory,
+    Identity,
+    Key,
+    Membership,
+    Organization,
+    Owner,
+    Publisher,
+    Session,
+    Token,
+    User,
+)
 
 
 def _user(old: User, new: User) -> bool:
@@ -42,5 +55,7 @@ RULES: Mapping[type[Record], Callable[[Any, Any], bool]] = {
     Membership: lambda old, new: ROLES.index(new.role) < ROLES.index(old.role),
     Owner: lambda old, new: LEVELS.index(new.level) < LEVELS.index(old.level),
     Publisher: lambda old, new: not set(old.fetches) <= set(new.fetches),
+    Identity: lambda old, new: old.lapsed_at is None and new.lapsed_at is not None,
+    AcceptedAdvisory: lambda old, new: new.expires_on < old.expires_on,
 }
 """Tables that grant access. Deleting a row always revokes; the function classifies an update."""

@@ -214,6 +214,7 @@ def revoke_presented(
     tx: Transaction, key: TokenKey, presented: str, client_id: str, now: datetime
 ) -> None:
     """Revoke the pair of a token if it belongs to this client; otherwise do nothing."""
+    tx.mark_revocation()
     try:
         claims = key.read(presented, None)
     except Malformed:
@@ -227,6 +228,7 @@ def revoke_by_hash(
     tx: Transaction, origin: Origin, token_hash: str, now: datetime
 ) -> Session | None:
     """Revoke the session of the refresh token with this SHA-256 (hex, any case), if any."""
+    tx.mark_revocation()
     row = next(tx.find(Token, "refresh_hash", token_hash.lower()), None)
     session = tx.get(Session, row.session) if row is not None and row.session else None
     if session is not None:

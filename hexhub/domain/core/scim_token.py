@@ -39,6 +39,7 @@ def current(view: View) -> ScimToken | None:
 
 def replace(tx: Transaction, origin: Origin, token_hash: str | None, now: datetime) -> None:
     """Replace the token, or revoke it with None."""
+    tx.mark_revocation()
     if token_hash is None:
         for name in (settings.SCIM_TOKEN, CREATOR):
             tx.delete(Setting(name=name, value=b""))

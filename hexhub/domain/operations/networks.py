@@ -19,6 +19,7 @@ def put(
     tx: Transaction, origin: Origin, address: object, rule: object, reason: object, now: datetime
 ) -> KnownNetwork:
     """Block an address or a network, or exempt it from limits. Raises Invalid."""
+    tx.mark_revocation()
     if rule not in (BLOCKED, UNLIMITED):
         raise Invalid({"rule": "is invalid"})
     row = KnownNetwork(

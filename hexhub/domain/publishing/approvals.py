@@ -300,6 +300,7 @@ def approve(
     An administrator who acts as the operator still cannot approve their own release.
     Raises NotFound, Forbidden, StateConflict, Invalid.
     """
+    tx.mark_revocation()  # Not a revocation, but no member may return 404 for the release.
     row = find(tx, repository, name, version)
     if not origin.operator:
         if (problem := approval_problem(tx, origin.actor, row)) is not None:

@@ -79,6 +79,7 @@ def move(
 
     Returns those URLs. Raises Invalid (field `from`).
     """
+    tx.mark_revocation()
     known = _load(tx)
     chosen = [earlier] if earlier else undecided(tx, issuer)
     if earlier and (earlier not in known or earlier == issuer):

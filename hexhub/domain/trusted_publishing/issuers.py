@@ -73,6 +73,7 @@ def add(
 
 def remove(tx: Transaction, origin: Origin, name: str, now: datetime) -> int:
     """Remove an issuer and its trusted publishers. Returns the number of publishers."""
+    tx.mark_revocation()
     row = find(tx, name)
     publishers = list(tx.find(Publisher, "job", name))
     job_keys.delete_publishers(tx, publishers, now)

@@ -109,7 +109,7 @@ async def delete(call: Call) -> StreamResponse:
             _authorize_change(call, view)
             given = keys.find(view, owner, call.path["key"], call.now).permissions
             _owner(call, view, key_permissions.role_to_grant(call.path["organization"], given))
-    key = await hub.store.revoke(keys.revoke, call.origin, owner, call.path["key"], call.now)
+    key = await hub.store.transact(keys.revoke, call.origin, owner, call.path["key"], call.now)
     with hub.store.view() as view:
         value = render.key(hub, view, key, call.actor)
     return responses.resource(call, value)
@@ -122,7 +122,7 @@ async def delete_all(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         owner = _owner(call, view, "admin")
-    await hub.store.revoke(keys.revoke_all, call.origin, owner, call.now)
+    await hub.store.transact(keys.revoke_all, call.origin, owner, call.now)
     asking = call.actor.key
     with hub.store.view() as view:
         shown = asking and (effective_credentials.get_key(view, asking.lookup) or asking)

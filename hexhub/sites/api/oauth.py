@@ -152,7 +152,7 @@ async def token(call: Call) -> StreamResponse:
 
 async def _by_device_code(call: Call, client: OauthClient) -> IssuedTokens:
     code = _text(call, "device_code")
-    return await call.hub.store.revoke(  # revokes any earlier token pair
+    return await call.hub.store.transact(
         device_codes.poll,
         call.hub.new_mint(),
         client,
@@ -165,7 +165,7 @@ async def _by_refresh_token(call: Call, client: OauthClient) -> IssuedTokens:
     presented = _text(call, "refresh_token")
     if presented is None:
         raise OauthRefused("invalid_grant", "Missing refresh token")
-    return await call.hub.store.revoke(
+    return await call.hub.store.transact(
         tokens.refresh, call.hub.new_mint(), client, presented, call.now
     )
 
@@ -232,7 +232,7 @@ async def revoke(call: Call) -> StreamResponse:
     """Revoke a token pair. Always returns an empty 200, as OAuth requires."""
     presented, client_id = _text(call, "token"), _text(call, "client_id")
     if presented is not None and client_id is not None:
-        await call.hub.store.revoke(
+        await call.hub.store.transact(
             tokens.revoke_presented, call.hub.keys.token_key, presented, client_id, call.now
         )
     return responses.empty(200, headers=NO_STORE)
@@ -243,5 +243,5 @@ async def revoke_by_hash(call: Call) -> StreamResponse:
     """Revoke the session of a refresh token, identified by its SHA-256."""
     token_hash = _text(call, "token_hash")
     if token_hash is not None and SHA256.fullmatch(token_hash):
-        await call.hub.store.revoke(tokens.revoke_by_hash, call.origin, token_hash, call.now)
+        await call.hub.store.transact(tokens.revoke_by_hash, call.origin, token_hash, call.now)
     return responses.empty(200, headers=NO_STORE)

@@ -112,7 +112,7 @@ async def set_role(call: Call) -> StreamResponse:
         permissions.require_access(tx, origin.actor, name, "admin")
         return organizations.set_role(tx, origin, name, who, role, call.now)
 
-    member = await call.hub.store.revoke(change, call.origin)
+    member = await call.hub.store.transact(change, call.origin)
     if member.role != role:
         advice = group_advice.still_has_role(member.username, member.role)
         call.message = responses.quoted_message(advice)
@@ -130,7 +130,7 @@ async def remove(call: Call) -> StreamResponse:
         permissions.require_access(tx, origin.actor, name, "read" if leaves else "admin")
         return organizations.remove_member(tx, origin, name, who, call.now)
 
-    report = await call.hub.store.revoke(change, call.origin)
+    report = await call.hub.store.transact(change, call.origin)
     if report.not_removed:
         call.message = responses.quoted_message(report.not_removed[:HINT_LENGTH_MAX])
     elif report.remaining:

@@ -52,7 +52,7 @@ async def put(call: Call) -> StreamResponse:
     """Add an owner or change a level."""
     with call.hub.store.view() as view:
         who = _resolve_owner(view, call.path["who"])
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         owners.put,
         call.origin,
         repository(call),
@@ -71,7 +71,7 @@ async def delete(call: Call) -> StreamResponse:
     """Remove an owner."""
     with call.hub.store.view() as view:
         who = _resolve_owner(view, call.path["who"])
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         owners.remove, call.origin, repository(call), call.path["name"], who, call.now
     )
     return responses.empty()

@@ -177,5 +177,5 @@ async def accept(call: Call) -> StreamResponse:
 async def revoke(call: Call) -> StreamResponse:
     """Revoke the acceptance of an advisory."""
     key = _authorize_acceptance(call)
-    await call.hub.store.revoke(accepted_advisories.revoke, call.origin, *key, call.now)
+    await call.hub.store.transact(accepted_advisories.revoke, call.origin, *key, call.now)
     return responses.empty()

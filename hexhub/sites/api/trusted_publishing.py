@@ -65,7 +65,7 @@ async def revoke_key(call: Call) -> StreamResponse:
     key = call.actor.key
     if key is None or key.provenance is None:
         raise NotFound("this key was not issued by trusted publishing")
-    await call.hub.store.revoke(publishers.revoke_job_key, call.origin, key, call.now)
+    await call.hub.store.transact(publishers.revoke_job_key, call.origin, key, call.now)
     return responses.empty()
 
 

@@ -87,7 +87,9 @@ async def set_password(call: Call) -> StreamResponse:
         return json_response(
             {"link": await account_emails.password_link(call, operator_origin(call), name)}
         )
-    user = await hub.store.revoke(users.set_password, operator_origin(call), name, hashed, call.now)
+    user = await hub.store.transact(
+        users.set_password, operator_origin(call), name, hashed, call.now
+    )
     return json_response({"user": _user(user), "link": None})
 
 
@@ -110,7 +112,7 @@ async def verify_email(call: Call) -> StreamResponse:
 @routes.post("/users/{name}/disable", allow=WRITE)
 async def disable_user(call: Call) -> StreamResponse:
     """Disable an account and revoke its keys."""
-    user = await call.hub.store.revoke(
+    user = await call.hub.store.transact(
         users.disable, operator_origin(call), call.path["name"], call.now
     )
     return json_response({"user": _user(user)})
@@ -128,7 +130,7 @@ async def enable_user(call: Call) -> StreamResponse:
 @routes.post("/users/{name}/suspend", allow=WRITE)
 async def suspend_user(call: Call) -> StreamResponse:
     """Suspend an account and its keys."""
-    user = await call.hub.store.revoke(
+    user = await call.hub.store.transact(
         suspension.suspend, operator_origin(call), call.path["name"], call.now
     )
     return json_response({"user": _user(user)})
@@ -148,7 +150,7 @@ async def resume_user(call: Call) -> StreamResponse:
 async def set_admin(call: Call) -> StreamResponse:
     """Grant or revoke the hub administrator role."""
     admin = parameters.flag(call, "admin", default=True)
-    user = await call.hub.store.revoke(
+    user = await call.hub.store.transact(
         users.set_admin, operator_origin(call), call.path["name"], admin, call.now
     )
     return json_response({"user": _user(user)})
@@ -240,7 +242,7 @@ async def revoke_key(call: Call) -> StreamResponse:
     """Revoke a key."""
     with call.hub.store.view() as view:
         owner = _owner(view, call.query)
-    key = await call.hub.store.revoke(
+    key = await call.hub.store.transact(
         keys.revoke, operator_origin(call), owner, call.path["name"], call.now
     )
     with call.hub.store.view() as view:
@@ -262,7 +264,7 @@ async def change_permissions(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         owner = _owner(view, body)
     change = keys.withdraw if parameters.flag(call, "remove") else keys.grant
-    key = await hub.store.revoke(
+    key = await hub.store.transact(
         change, operator_origin(call), owner, call.path["name"], body.get("permission"), call.now
     )
     with hub.store.view() as view:

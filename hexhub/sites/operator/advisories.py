@@ -101,5 +101,5 @@ async def accept(call: Call) -> StreamResponse:
 async def revoke(call: Call) -> StreamResponse:
     """Revoke the acceptance of an advisory."""
     key = _acceptance_key(call)
-    await call.hub.store.revoke(accepted_advisories.revoke, operator_origin(call), *key, call.now)
+    await call.hub.store.transact(accepted_advisories.revoke, operator_origin(call), *key, call.now)
     return json_response({"revoked": call.path["advisory"]})

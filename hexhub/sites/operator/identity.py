@@ -72,7 +72,7 @@ async def two_factor_off(call: Call) -> StreamResponse:
 async def end_sessions(call: Call) -> StreamResponse:
     """Revoke a user's browser and client sessions. API keys stay valid."""
     username = _username(call)
-    await call.hub.store.revoke(sessions.sign_out, operator_origin(call), username, call.now)
+    await call.hub.store.transact(sessions.sign_out, operator_origin(call), username, call.now)
     return json_response({"username": username})
 
 
@@ -80,7 +80,7 @@ async def end_sessions(call: Call) -> StreamResponse:
 async def unlink(call: Call) -> StreamResponse:
     """Unlink an account's SSO identity and revoke its sessions. API keys stay valid."""
     username = _username(call)
-    identity = await call.hub.store.revoke(
+    identity = await call.hub.store.transact(
         identities.unlink, operator_origin(call), username, call.now
     )
     return json_response(
@@ -92,7 +92,7 @@ async def unlink(call: Call) -> StreamResponse:
 async def delete_user(call: Call) -> StreamResponse:
     """Permanently delete an account."""
     username = _username(call)
-    await call.hub.store.revoke(accounts.delete, operator_origin(call), username, call.now)
+    await call.hub.store.transact(accounts.delete, operator_origin(call), username, call.now)
     return json_response({"username": username})
 
 

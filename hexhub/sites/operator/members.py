@@ -72,7 +72,7 @@ async def add(call: Call) -> StreamResponse:
 @Spec(body={"role": str})
 async def set_role(call: Call) -> StreamResponse:
     """Change a role."""
-    row = await call.hub.store.revoke(
+    row = await call.hub.store.transact(
         organizations.set_role,
         operator_origin(call),
         call.path["organization"],
@@ -86,7 +86,7 @@ async def set_role(call: Call) -> StreamResponse:
 @routes.delete(MEMBERS + "/{who}", allow=WRITE)
 async def remove(call: Call) -> StreamResponse:
     """Remove a member; returns the offboarding report."""
-    report = await call.hub.store.revoke(
+    report = await call.hub.store.transact(
         organizations.remove_member,
         operator_origin(call),
         call.path["organization"],

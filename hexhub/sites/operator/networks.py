@@ -43,7 +43,7 @@ async def index(call: Call) -> StreamResponse:
 async def put(call: Call) -> StreamResponse:
     """Block a network, or exempt it from rate limits."""
     body = call.body
-    row = await call.hub.store.revoke(
+    row = await call.hub.store.transact(
         networks.put,
         operator_origin(call),
         body.get("network"),

@@ -103,7 +103,7 @@ async def remove_package(call: Call) -> StreamResponse:
 async def remove_owner(call: Call) -> StreamResponse:
     """Remove an owner of a package."""
     repository, name, who = call.path["repository"], call.path["name"], call.path["who"]
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         owners.remove, operator_origin(call), repository, name, who, call.now
     )
     return json_response({"repository": repository, "name": name, "username": who})

@@ -26,12 +26,12 @@ async def renew(call: Call) -> StreamResponse:
     """Replace the SCIM token and return the new one, or only revoke it if `remove` is set."""
     hub = call.hub
     if parameters.flag(call, "remove"):
-        await hub.store.revoke(scim_token.replace, operator_origin(call), None, call.now)
+        await hub.store.transact(scim_token.replace, operator_origin(call), None, call.now)
         return json_response({"token": None, "url": None})
     if hub.auth.sso.settings is None:
         raise BadRequest("set HEXHUB_OIDC_ISSUER first: SCIM users are matched by SSO identity")
     token = hub.new_token()
-    await hub.store.revoke(
+    await hub.store.transact(
         scim_token.replace, operator_origin(call), hub.secret_hash(token), call.now
     )
     return json_response({"token": token, "url": f"{hub.url}/scim/v2"}, 201)

@@ -52,7 +52,7 @@ async def move(call: Call) -> StreamResponse:
         raise StateConflict("SSO is not configured: set HEXHUB_OIDC_ISSUER to the new URL first")
     earlier, is_new = call.body.get("from"), parameters.flag(call, "new_provider")
     await register_issuers(store, settings.issuer)
-    decided = await store.revoke(
+    decided = await store.transact(
         providers.move,
         operator_origin(call),
         settings.issuer,

@@ -56,7 +56,7 @@ async def add_issuer(call: Call) -> StreamResponse:
 async def remove_issuer(call: Call) -> StreamResponse:
     """Remove an issuer and its trusted publishers."""
     name = call.path["name"]
-    count = await call.hub.store.revoke(issuers.remove, operator_origin(call), name, call.now)
+    count = await call.hub.store.transact(issuers.remove, operator_origin(call), name, call.now)
     return json_response({"name": name, "publishers": count})
 
 
@@ -103,7 +103,7 @@ async def add_publisher(call: Call) -> StreamResponse:
 async def remove_publisher(call: Call) -> StreamResponse:
     """Remove a publisher."""
     path = call.path
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         publishers.remove,
         operator_origin(call),
         path["repository"],

@@ -263,7 +263,7 @@ class Tables(ScimStorage):
     def _revoke(
         self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Run a transaction that may revoke permissions, and wait for all nodes to apply it."""
+        """Run a transaction and wait for all nodes, because a directory's retry writes nothing."""
         return self._do(self._store.revoke(work, *args, **kwargs))
 
     def _known(self, group: Group) -> dict[str, None]:

@@ -26,7 +26,7 @@ async def change_rules(
 async def approve_release(call: Call, origin: Origin, repository: str) -> Release | StagedRelease:
     """Approve the release in the path, if it matches `checksum` and `docs_checksum`."""
     checksums = (call.parameter("checksum"), call.parameter("docs_checksum"))
-    return await call.hub.store.revoke(  # waits for all members, so that none returns a 404
+    return await call.hub.store.transact(
         approvals.approve,
         origin,
         repository,

@@ -142,7 +142,20 @@ class AccessControl(RuleBasedStateMachine):
         random = Random(f"{choice} {next(self.serial)}")
         frequent = [AccessControl.publish, AccessControl.approve]
         chosen = random.choice([*OPERATIONS, *(2 * frequent), AccessControl.remove_release])
+        before, waits = self._access(), []
+        self.hub.hub.store.on_revoked = waits.append
         self.accepted[chosen.__name__] += bool(chosen(self, random))
+        lost = [before[key] for key in before.keys() - self._access().keys()]
+        assert waits or not lost, f"{chosen.__name__} did not wait for all members: {lost}"
+
+    def _access(self):
+        """Return what the model allows each credential to do."""
+        return {
+            (id(credential), action): (credential, action)
+            for credential in (*self.credentials, *self.admin_keys)
+            for action in (*PROBES, "admin", "admin:read")
+            if self.model.allows(credential, action)
+        }
 
     def _create_users(self):
         self.root = self.wait(

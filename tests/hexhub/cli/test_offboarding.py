@@ -8,12 +8,13 @@ import shlex
 import msgspec
 import pytest
 
-from hexhub.domain.accounts import organizations, pending_members, suspension, users
+from hexhub.domain.accounts import organizations, pending_members, sessions, suspension, users
 from hexhub.domain.auth import keys
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core import audit
+from hexhub.domain.core import audit, scim_token
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
+from hexhub.domain.operations import networks
 from hexhub.domain.sso import group_roles
 from hexhub.mail.text import render_email
 from hexhub.schema import AuditRecord, Delivery, Hook, Invitation, Mail, StagedRelease
@@ -23,6 +24,7 @@ from tests.hexhub.governed import private_and_public
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.hexhub.sites.api.test_secret_scan import WITH_SECRET
+from tests.support.node import ROOT
 from tests.support.packages import tarball
 
 ORG = "/api/orgs/acme"
@@ -156,6 +158,7 @@ async def test_a_plain_transaction_waits_exactly_when_it_revokes(node):
     store.on_revoked = waits.append
     for expected, *change in (
         (1, organizations.set_role, "acme", "vera", "read"),
+        (1, organizations.set_role, "acme", "vera", "read"),
         (0, organizations.set_role, "acme", "vera", "write"),
         (0, users.set_admin, "vera", True),
         (1, users.set_admin, "vera", False),
@@ -163,6 +166,13 @@ async def test_a_plain_transaction_waits_exactly_when_it_revokes(node):
         (1, keys.withdraw, "org:acme", "<b>ci", {"domain": "api"}),
         (1, keys.revoke, "org:acme", "<b>ci"),
         (1, organizations.remove_member, "acme", "vera"),
+        # A repeated revocation writes nothing, but the first may be unconfirmed.
+        *2 * [(1, users.set_admin, "vera", False)],
+        *2 * [(1, keys.revoke_all, "org:acme")],
+        *2 * [(1, sessions.sign_out, "vera")],
+        *2 * [(1, users.disable, "vera")],
+        *2 * [(1, scim_token.replace, None)],
+        *2 * [(1, networks.put, "192.0.2.0/24", networks.BLOCKED, "")],
     ):
         await operate(node, *change)
         assert len(waits) == expected, change
@@ -170,6 +180,12 @@ async def test_a_plain_transaction_waits_exactly_when_it_revokes(node):
     for run in (store.transact, store.transact_in_thread, store.revoke):
         await run(lambda tx: tx.mark_revocation())
     assert len(waits) == 3
+
+
+def test_handlers_do_not_decide_what_is_a_revocation():
+    source = ROOT / "hexhub"
+    callers = [path for path in source.rglob("*.py") if "store.revoke" in path.read_text()]
+    assert callers == [source / "sites/scim/tables.py"], "see domain/auth/revocations.py"
 
 
 async def test_webhook_events_of_one_transaction_keep_their_order(node):

@@ -49,7 +49,12 @@ def test_git_computes_the_same_commit_from_the_documented_format(tmp_path):
     subprocess.run(["tar", "xz"], input=contents, cwd=tmp_path, check=True)
     git(tmp_path, "init")
     git(tmp_path, "add", "--force", ".")
-    text = (ROOT / "docs/contributing/protocol/git.md").read_text().split("```text\n")[1].split("```")[0]
+    text = (
+        (ROOT / "docs/contributing/protocol/git.md")
+        .read_text()
+        .split("```text\n")[1]
+        .split("```")[0]
+    )
     text = text.replace("TREE_SHA1", git(tmp_path, "write-tree"))
     (tmp_path / "c").write_text(text.replace("OUTER_CHECKSUM", hashlib.sha256(GOLDEN).hexdigest()))
     assert git(tmp_path, "hash-object", "-t", "commit", "c") == ids(GOLDEN)[1]

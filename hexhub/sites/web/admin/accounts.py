@@ -95,29 +95,31 @@ async def create_user(call: Call) -> StreamResponse:
 @routes.post("/users/{name}/{act}", allow=pipeline.WRITE_ACCESS)
 async def change_user(call: Call) -> StreamResponse:
     """Disable, enable, suspend, resume, promote, demote, verify an email, or create a reset link."""
-    name, act, revoke = call.path["name"], call.path["act"], call.hub.store.revoke
+    name, act, store = call.path["name"], call.path["act"], call.hub.store
     me = call.actor.user.username if call.actor.user else ""
     if name == me and act in ("disable", "suspend", "demote"):
         return _render_users(call, status=422, wrong=NOT_YOURSELF)
     match act:
         case "disable":
-            await revoke(users.disable, call.origin, name, call.now)
+            await store.transact(users.disable, call.origin, name, call.now)
         case "suspend":
-            await revoke(suspension.suspend, call.origin, name, call.now)
+            await store.transact(suspension.suspend, call.origin, name, call.now)
         case "resume":
-            await call.hub.store.transact(managed_accounts.resume, call.origin, name, call.now)
+            await store.transact(managed_accounts.resume, call.origin, name, call.now)
         case "enable":
-            await call.hub.store.transact(users.enable, call.origin, name, call.now)
+            await store.transact(users.enable, call.origin, name, call.now)
         case "promote" | "demote":
             try:
-                user = await revoke(users.set_admin, call.origin, name, act == "promote", call.now)
+                user = await store.transact(
+                    users.set_admin, call.origin, name, act == "promote", call.now
+                )
             except Invalid as error:
                 return _render_users(call, status=422, wrong=form_errors.format_error(error.errors))
             if act == "demote" and user.admin:
                 return _render_users(call, wrong=group_advice.still_administrator(user.username))
         case "verify-email":
             try:
-                await call.hub.store.transact(
+                await store.transact(
                     emails.mark_verified,
                     call.origin,
                     name,
@@ -202,14 +204,14 @@ async def put_member(call: Call) -> StreamResponse:
         there = who in organizations.members(view, name)
     try:
         if not role:
-            report = await store.revoke(organizations.remove_member, origin, name, who, now)
+            report = await store.transact(organizations.remove_member, origin, name, who, now)
             if report.not_removed:
                 return _render_organizations(call, wrong=report.not_removed)
             if report.ownerships:
                 message = f"Member removed. {report.ownership_warning}"
                 return pages.redirect("/admin/organizations", message=message)
         elif there:
-            member = await store.revoke(organizations.set_role, origin, name, who, role, now)
+            member = await store.transact(organizations.set_role, origin, name, who, role, now)
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
                 return _render_organizations(call, wrong=advice)

@@ -95,7 +95,7 @@ def _used_at(row: Row) -> datetime:
 async def revoke(call: Call) -> StreamResponse:
     """Revoke a key on all nodes and notify its owner."""
     try:
-        await call.hub.store.revoke(
+        await call.hub.store.transact(
             keys.revoke, call.origin, form_text(call, "owner"), form_text(call, "name"), call.now
         )
     except NotFound:

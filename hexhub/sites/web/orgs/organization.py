@@ -264,19 +264,19 @@ async def change_member(call: Call) -> StreamResponse:
     who, role = call.path["who"], form_text(call, "role")
     found = _require_member(call) if who == call.actor.name and not role else _require_admin(call)
     lockouts.check_member_role(call, found.name, who, role)
-    revoke = call.hub.store.revoke
+    store = call.hub.store
     left: list[str] = []
     warning = ""
     try:
         if role:
-            member = await revoke(
+            member = await store.transact(
                 organizations.set_role, call.origin, found.name, who, role, call.now
             )
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
                 return await _page(call, tab="members", wrong=advice)
         else:
-            report = await revoke(
+            report = await store.transact(
                 organizations.remove_member, call.origin, found.name, who, call.now
             )
             if report.not_removed:
@@ -335,7 +335,7 @@ def _key_permissions(call: Call, organization: str) -> list[dict[str, str | None
 async def revoke_key(call: Call) -> StreamResponse:
     """Revoke a key of the organization."""
     found = _require_admin(call)
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         keys.revoke, call.origin, f"org:{found.name}", form_text(call, "key"), call.now
     )
     return pages.redirect(f"/orgs/{found.name}?show=keys")
@@ -348,7 +348,7 @@ async def change_administration(call: Call) -> StreamResponse:
     change = keys.grant if form_text(call, "may") else keys.withdraw
     owner, name = f"org:{found.name}", form_text(call, "key")
     try:
-        await call.hub.store.revoke(change, call.origin, owner, name, ADMINISTRATION, call.now)
+        await call.hub.store.transact(change, call.origin, owner, name, ADMINISTRATION, call.now)
     except Invalid as error:
         return await _page(call, tab="keys", wrong=_format_errors(error), status=422)
     return pages.redirect(f"/orgs/{found.name}?show=keys")

@@ -238,6 +238,6 @@ async def change(call: Call) -> StreamResponse:
 async def _revoke(call: Call) -> None:
     project, advisory = form_text(call, "project"), form_text(call, "advisory")
     name = _organization(call, accepted_advisories.required_role(project))
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         accepted_advisories.revoke, call.origin, name, project, advisory, call.now
     )

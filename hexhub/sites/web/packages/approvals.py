@@ -58,7 +58,7 @@ async def decide(call: Call) -> StreamResponse:
             form_text(call, "checksum"), form_text(call, "docs_checksum")
         )
         settings = call.hub.admission_settings
-        done = await store.revoke(
+        done = await store.transact(
             approvals.approve, call.origin, *where, reviewed, settings, call.now
         )
     except Invalid as error:

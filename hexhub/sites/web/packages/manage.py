@@ -93,7 +93,7 @@ async def add_owner(call: Call) -> None:
     who, level = form_text(call, "who"), form_text(call, "level") or None
     _require_account(call, who)
     lockouts.check_owner_level(call, *_package_key(call), who.lower(), level or "full")
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         owners.put, call.origin, *_package_key(call), who, level, transfer=False, now=call.now
     )
 
@@ -103,7 +103,7 @@ async def add_owner(call: Call) -> None:
 async def remove_owner(call: Call) -> None:
     """Remove an owner."""
     lockouts.check_owner_level(call, *_package_key(call), form_text(call, "who"), "")
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         owners.remove, call.origin, *_package_key(call), form_text(call, "who"), call.now
     )
 
@@ -120,7 +120,7 @@ async def add_publisher(call: Call) -> None:
 async def remove_publisher(call: Call) -> None:
     """Remove a trusted publisher."""
     lockouts.check_publisher_removal(call, *_package_key(call), form_text(call, "id"))
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         publishers.remove, call.origin, *_package_key(call), form_text(call, "id"), call.now
     )
 

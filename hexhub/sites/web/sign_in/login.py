@@ -312,7 +312,7 @@ async def confirm_by_link(call: Call) -> StreamResponse:
 async def sign_out(call: Call) -> StreamResponse:
     """Revoke the current browser session."""
     if call.session is not None:
-        await call.hub.store.revoke(
+        await call.hub.store.transact(
             sessions.revoke, call.origin, call.session.owner, call.session.id, call.now
         )
     response = pages.redirect("/")

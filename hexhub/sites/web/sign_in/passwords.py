@@ -71,7 +71,7 @@ async def change(call: Call) -> StreamResponse:
         account_emails.find_password_link(tx, call, token_hash)
         return users.use_password_link(tx, call.origin, token_hash, hashed, call.now)
 
-    user = await hub.store.revoke(use_link)
+    user = await hub.store.transact(use_link)
     revoked = call.session is not None and call.actor.name == user.username
     call.session = None
     if revoked:

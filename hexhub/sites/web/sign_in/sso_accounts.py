@@ -284,7 +284,7 @@ async def unlink(call: Call) -> StreamResponse:
     if problem := _unlink_problem(call):
         return _settings_page(call, problem, 422)
     try:
-        await call.hub.store.revoke(identities.unlink_own, call.origin, user.username, call.now)
+        await call.hub.store.transact(identities.unlink_own, call.origin, user.username, call.now)
     except Invalid as error:
         return _settings_page(call, str(error.errors["identity"]), 422)
     except MemberTooOld:

@@ -55,7 +55,7 @@ async def sign_out(call: Call) -> StreamResponse:
     await auth.sync_permissions(call)
     usernames = await _affected_users(call, settings.issuer, told)
     spent = hashlib.sha256(f"logout\0{settings.issuer}\0{told.token_id}".encode()).hexdigest()
-    await hub.store.revoke(_revoke_sessions, call.origin, usernames, told, spent, call.now)
+    await hub.store.transact(_revoke_sessions, call.origin, usernames, told, spent, call.now)
     return Response(status=200)
 
 

@@ -152,7 +152,7 @@ def _permissions(call: Call) -> list[dict[str, str | None]]:
 @routes.post("/dashboard/keys/revoke", allow=SIGNED_IN)
 async def revoke(call: Call) -> StreamResponse:
     """Revoke an API key by name."""
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         keys.revoke,
         call.origin,
         f"user:{require_session(call)[0].username}",
@@ -165,7 +165,7 @@ async def revoke(call: Call) -> StreamResponse:
 @routes.post("/dashboard/keys/revoke-all", allow=SIGNED_IN)
 async def revoke_all(call: Call) -> StreamResponse:
     """Revoke every key."""
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         keys.revoke_all, call.origin, f"user:{require_session(call)[0].username}", call.now
     )
     return pages.redirect("/dashboard/keys")
@@ -174,7 +174,7 @@ async def revoke_all(call: Call) -> StreamResponse:
 @routes.post("/dashboard/keys/tokens/{token}/revoke", allow=SIGNED_IN)
 async def revoke_token(call: Call) -> StreamResponse:
     """Revoke an access token that was issued in exchange for an API key."""
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         tokens.revoke_of_key,
         call.origin,
         f"user:{require_session(call)[0].username}",

@@ -86,7 +86,7 @@ async def change_password(call: Call) -> StreamResponse:
         if await auth.verify_password(call, user.username, form_secret(call, "current")) is None:
             raise Invalid({"current": "is wrong"})
         hashed = await hub.auth.passwords.hash(new)
-        await hub.store.revoke(
+        await hub.store.transact(
             users.set_password,
             call.origin,
             user.username,
@@ -127,7 +127,7 @@ def _client_name(client: OauthClient | None) -> str | None:
 async def revoke_session(call: Call) -> StreamResponse:
     """Revoke a session and all of its tokens."""
     user, own = require_session(call)
-    await call.hub.store.revoke(
+    await call.hub.store.transact(
         sessions.revoke, call.origin, f"user:{user.username}", call.path["session"], call.now
     )
     response = pages.redirect("/dashboard/sessions")
@@ -140,7 +140,9 @@ async def revoke_session(call: Call) -> StreamResponse:
 async def revoke_others(call: Call) -> StreamResponse:
     """Revoke every session except the current one."""
     user, own = require_session(call)
-    await call.hub.store.revoke(sessions.sign_out, call.origin, user.username, call.now, but=own.id)
+    await call.hub.store.transact(
+        sessions.sign_out, call.origin, user.username, call.now, but=own.id
+    )
     return pages.redirect("/dashboard/sessions")
 
 
@@ -187,7 +189,7 @@ async def delete(call: Call) -> StreamResponse:
             await auth.verify_password(call, user.username, form_secret(call, "password")) is None
         ):
             raise Invalid({"password": "is wrong"})
-        await call.hub.store.revoke(accounts.delete, call.origin, user.username, call.now)
+        await call.hub.store.transact(accounts.delete, call.origin, user.username, call.now)
     except (Invalid, TooManyRequests) as error:
         errors = error.errors if isinstance(error, Invalid) else {"password": str(error)}
         return _delete_form(call, errors, 422)
