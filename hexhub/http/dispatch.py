@@ -71,8 +71,12 @@ class Dispatcher:
         *,
         trusted: bool = False,
     ) -> None:
-        """`trusted`: only the operator can connect, so JSON bodies are limited by size alone."""
+        """`trusted`: only the operator can connect, so JSON bodies are limited by size alone.
+
+        They must be objects, as in the admin API: ignoring a body would select the defaults.
+        """
         self._json_values_max = bodies.PARSED_SIZE_MAX if trusted else bodies.JSON_VALUES_MAX
+        self._strict = trusted
         self.closing = False
         """Whether to close each connection after its response."""
         self.on_cached: OnCached | None = None
@@ -129,7 +133,7 @@ class Dispatcher:
             # The header distinguishes its 404 from that of a release without an admin API.
             call.headers["X-HexHub-Admin-API"] = "1"
         elif request.body_exists:
-            call.body = await bodies.parse(request, self._json_values_max)
+            call.body = await bodies.parse(request, self._json_values_max, strict=self._strict)
         found = self._router.find(request, _method(call), parts)
         if found is None:
             raise errors.NotFound

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from datetime import datetime, timedelta
 
 from aiohttp.web import StreamResponse
@@ -14,23 +13,21 @@ from hexhub.domain.auth import keys
 from hexhub.domain.core import validation
 from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Invalid
-from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse, Organization, User
 from hexhub.sites.operator.paging import list_response, table_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.specs import Query, Spec
 from hexhub.sites.shared import account_emails
 from hexhub.tasks import missing_administrators
 
 routes = Routes(operator_pipeline)
+
+USER = """{username: str, email: str|null, email_verified: bool, admin: bool,
+    disabled: bool, suspended_by: [str], password: bool, created_at: time}"""
+KEY = """{name: str, permissions: [str], made_by=created_by: str|null,
+    revoke_at: time|null, created_at: time, used_at: time|null}"""
 
 
 def _user(user: User) -> dict[str, object]:
@@ -47,19 +44,21 @@ def _user(user: User) -> dict[str, object]:
 
 
 @routes.post("/users", allow=WRITE)
-@Spec(body={"name": str, "email": str, "password": str | None, "admin": bool}, status=201)
-async def create_user(call: Call) -> StreamResponse:
+@Spec(returns={"user": USER, "link": "str|null", "link_signs_in": "bool"}, status=201)
+async def create_user(
+    call: Call, *, name: str, email: str, password: str | None, admin: bool
+) -> object:
     """Create a verified account; without a password, with a link to set one."""
-    body, hub = call.body, call.hub
+    hub = call.hub
     user = await hub.store.transact(
         users.create,
         operator_origin(call),
-        body.get("name"),
-        body.get("email"),
-        await _hash_password(call),
+        name,
+        email,
+        await _hash_password(call, password),
         call.now,
         verified=True,
-        admin=parameters.flag(call, "admin"),
+        admin=admin,
     )
     link = (
         None
@@ -67,109 +66,104 @@ async def create_user(call: Call) -> StreamResponse:
         else await account_emails.password_link(call, operator_origin(call), user.username)
     )
     signs_in = link is not None and not hub.password_sign_in
-    return json_response({"user": _user(user), "link": link, "link_signs_in": signs_in}, 201)
+    return {"user": _user(user), "link": link, "link_signs_in": signs_in}
 
 
 @routes.get("/users", allow=READ)
-@Spec(query={"after": str | None}, paginated=True)
+@Spec(returns=[USER], query={"after": str | None}, paginated=True)
 async def list_users(call: Call) -> StreamResponse:
     """Every account."""
     return await table_response(call, User, lambda _, user: _user(user))
 
 
 @routes.post("/users/{name}/password", allow=WRITE)
-@Spec(body={"password": str | None})
-async def set_password(call: Call) -> StreamResponse:
+@Spec(returns={"user~": USER, "link": "str|null"})
+async def set_password(call: Call, *, password: str | None) -> object:
     """Set a password, or create a link to set one."""
     hub, name = call.hub, call.path["name"]
-    hashed = await _hash_password(call)
+    hashed = await _hash_password(call, password)
     if hashed is None:
-        return json_response(
-            {"link": await account_emails.password_link(call, operator_origin(call), name)}
-        )
+        return {"link": await account_emails.password_link(call, operator_origin(call), name)}
     user = await hub.store.transact(
         users.set_password, operator_origin(call), name, hashed, call.now
     )
-    return json_response({"user": _user(user), "link": None})
+    return {"user": _user(user), "link": None}
 
 
 @routes.post("/users/{name}/verify-email", allow=WRITE)
-@Spec(body={"email": str | None})
-async def verify_email(call: Call) -> StreamResponse:
+@Spec(returns="{username: str, email: str, verified: bool}")
+async def verify_email(call: Call, *, email: str | None) -> object:
     """Mark an email address as verified: `email`, or the primary one."""
-    name, given = call.path["name"], call.body.get("email")
+    name = call.path["name"]
     address = await call.hub.store.transact(
-        emails.mark_verified,
-        operator_origin(call),
-        name,
-        None if given is None else str(given),
-        call.now,
-        proven=True,
+        emails.mark_verified, operator_origin(call), name, email, call.now, proven=True
     )
-    return json_response({"username": name, "email": address, "verified": True})
+    return {"username": name, "email": address, "verified": True}
 
 
 @routes.post("/users/{name}/disable", allow=WRITE)
-async def disable_user(call: Call) -> StreamResponse:
+@Spec(returns={"user": USER})
+async def disable_user(call: Call) -> object:
     """Disable an account and revoke its keys."""
     user = await call.hub.store.transact(
         users.disable, operator_origin(call), call.path["name"], call.now
     )
-    return json_response({"user": _user(user)})
+    return {"user": _user(user)}
 
 
 @routes.post("/users/{name}/enable", allow=WRITE)
-async def enable_user(call: Call) -> StreamResponse:
+@Spec(returns={"user": USER})
+async def enable_user(call: Call) -> object:
     """Enable an account again."""
     user = await call.hub.store.transact(
         users.enable, operator_origin(call), call.path["name"], call.now
     )
-    return json_response({"user": _user(user)})
+    return {"user": _user(user)}
 
 
 @routes.post("/users/{name}/suspend", allow=WRITE)
-async def suspend_user(call: Call) -> StreamResponse:
+@Spec(returns={"user": USER})
+async def suspend_user(call: Call) -> object:
     """Suspend an account and its keys."""
     user = await call.hub.store.transact(
         suspension.suspend, operator_origin(call), call.path["name"], call.now
     )
-    return json_response({"user": _user(user)})
+    return {"user": _user(user)}
 
 
 @routes.post("/users/{name}/resume", allow=WRITE)
-async def resume_user(call: Call) -> StreamResponse:
+@Spec(returns={"user": USER})
+async def resume_user(call: Call) -> object:
     """Resume a suspended account and its keys."""
     user = await call.hub.store.transact(
         managed_accounts.resume, operator_origin(call), call.path["name"], call.now
     )
-    return json_response({"user": _user(user)})
+    return {"user": _user(user)}
 
 
 @routes.post("/users/{name}/admin", allow=WRITE)
-@Spec(body={"admin": bool})
-async def set_admin(call: Call) -> StreamResponse:
+@Spec(returns={"user": USER})
+async def set_admin(call: Call, *, admin: bool = True) -> object:
     """Grant or revoke the hub administrator role."""
-    admin = parameters.flag(call, "admin", default=True)
     user = await call.hub.store.transact(
         users.set_admin, operator_origin(call), call.path["name"], admin, call.now
     )
-    return json_response({"user": _user(user)})
+    return {"user": _user(user)}
 
 
-async def _hash_password(call: Call) -> str | None:
-    password = call.body.get("password")
+async def _hash_password(call: Call, password: str | None) -> str | None:
     if password is None:
         return None
     validation.check({"password": validation.password(password)})
-    return await call.hub.auth.passwords.hash(str(password))
+    return await call.hub.auth.passwords.hash(password)
 
 
-def _owner(view: View, values: Mapping[str, object]) -> str:
+def _owner(view: View, user: str | None, org: str | None) -> str:
     """`user:NAME` or `org:NAME` from the fields `user` or `org`."""
-    if org := values.get("org"):
-        return f"org:{organizations.find(view, str(org)).name}"
-    if user := values.get("user"):
-        return f"user:{users.find(view, str(user)).username}"
+    if org:
+        return f"org:{organizations.find(view, org).name}"
+    if user:
+        return f"user:{users.find(view, user).username}"
     raise Invalid({"user": "specify the key's owner: a user or an organization"})
 
 
@@ -188,38 +182,37 @@ def _key(view: View, key: Key) -> dict[str, object]:
 
 
 @routes.post("/keys", allow=WRITE)
-@Spec(
-    body={
-        "name": str,
-        "user": str | None,
-        "org": str | None,
-        "permissions": list[dict[str, str | None]] | None,
-        "expires_s": int | None,
-    },
-    status=201,
-)
-async def create_key(call: Call) -> StreamResponse:
+@Spec(returns={"key": KEY, "secret": "str"}, status=201)
+async def create_key(
+    call: Call,
+    *,
+    name: str,
+    user: str | None,
+    org: str | None,
+    permissions: list[dict[str, str | None]] | None,
+    expires_s: int | None,
+) -> object:
     """Create a key; only this response contains its secret."""
-    hub, body = call.hub, call.body
+    hub = call.hub
     with hub.store.view() as view:
-        owner = _owner(view, body)
+        owner = _owner(view, user, org)
     secret = hub.new_secret()
     key = await hub.store.transact(
         keys.create,
         operator_origin(call),
         owner,
-        body.get("name"),
-        body.get("permissions"),
-        _expiry_time(call.now, body.get("expires_s")),
+        name,
+        permissions,
+        _expiry_time(call.now, expires_s),
         hub.secret_hash(secret),
         call.now,
     )
     with hub.store.view() as view:
-        return json_response({"key": _key(view, key), "secret": secret}, 201)
+        return {"key": _key(view, key), "secret": secret}
 
 
-def _expiry_time(now: datetime, good_for_s: object) -> datetime | None:
-    if not isinstance(good_for_s, int):
+def _expiry_time(now: datetime, good_for_s: int | None) -> datetime | None:
+    if good_for_s is None:
         return None
     try:
         return now + timedelta(seconds=good_for_s)
@@ -228,51 +221,53 @@ def _expiry_time(now: datetime, good_for_s: object) -> datetime | None:
 
 
 @routes.get("/keys", allow=READ)
-@Spec(query={"user": str | None, "org": str | None}, paginated=True)
-async def list_keys(call: Call) -> StreamResponse:
+@Spec(returns=[KEY], paginated=True)
+async def list_keys(
+    call: Call, *, user: Query[str | None], org: Query[str | None]
+) -> StreamResponse:
     """List an owner's active keys."""
     with call.hub.store.view() as view:
-        owner = _owner(view, call.query)
+        owner = _owner(view, user, org)
         return list_response(call, [_key(view, key) for key in keys.live(view, owner, call.now)])
 
 
 @routes.delete("/keys/{name}", allow=WRITE)
-@Spec(query={"user": str | None, "org": str | None})
-async def revoke_key(call: Call) -> StreamResponse:
+@Spec(returns={"key": KEY})
+async def revoke_key(call: Call, *, user: Query[str | None], org: Query[str | None]) -> object:
     """Revoke a key."""
     with call.hub.store.view() as view:
-        owner = _owner(view, call.query)
+        owner = _owner(view, user, org)
     key = await call.hub.store.transact(
         keys.revoke, operator_origin(call), owner, call.path["name"], call.now
     )
     with call.hub.store.view() as view:
-        return json_response({"key": _key(view, key)})
+        return {"key": _key(view, key)}
 
 
 @routes.post("/keys/{name}/permissions", allow=WRITE)
-@Spec(
-    body={
-        "user": str | None,
-        "org": str | None,
-        "permission": dict[str, str | None],
-        "remove": bool,
-    }
-)
-async def change_permissions(call: Call) -> StreamResponse:
+@Spec(returns={"key": KEY})
+async def change_permissions(
+    call: Call,
+    *,
+    user: str | None,
+    org: str | None,
+    permission: dict[str, str | None],
+    remove: bool,
+) -> object:
     """Grant a key another permission, or remove one (`remove`)."""
-    hub, body = call.hub, call.body
+    hub = call.hub
     with hub.store.view() as view:
-        owner = _owner(view, body)
-    change = keys.withdraw if parameters.flag(call, "remove") else keys.grant
+        owner = _owner(view, user, org)
+    change = keys.withdraw if remove else keys.grant
     key = await hub.store.transact(
-        change, operator_origin(call), owner, call.path["name"], body.get("permission"), call.now
+        change, operator_origin(call), owner, call.path["name"], permission, call.now
     )
     with hub.store.view() as view:
-        return json_response({"key": _key(view, key)})
+        return {"key": _key(view, key)}
 
 
 @routes.get("/keys/narrowed", allow=READ)
-@Spec(paginated=True)
+@Spec(returns="[{organization: str, name: str, allow_again=restore_command: str}]", paginated=True)
 async def narrowed_keys(call: Call) -> StreamResponse:
     """List organization keys that lost administrative access in an upgrade."""
     with call.hub.store.view() as view:
@@ -290,20 +285,21 @@ async def narrowed_keys(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs", allow=WRITE)
-@Spec(body={"name": str, "admin": str}, status=201)
-async def create_organization(call: Call) -> StreamResponse:
+@Spec(returns="{name: str}", status=201)
+async def create_organization(call: Call, *, name: str, admin: str) -> object:
     """Create an organization with its private repository."""
-    admin = call.body.get("admin")
-    if not isinstance(admin, str):
-        raise Invalid({"admin": validation.BLANK})
     organization = await call.hub.store.transact(
-        organizations.create, operator_origin(call), call.body.get("name"), admin, call.now
+        organizations.create, operator_origin(call), name, admin, call.now
     )
-    return json_response({"name": organization.name}, 201)
+    return {"name": organization.name}
 
 
 @routes.get("/orgs", allow=READ)
-@Spec(query={"after": str | None}, paginated=True)
+@Spec(
+    returns="[{name: str, members: {'*': str}, created_at: time}]",
+    query={"after": str | None},
+    paginated=True,
+)
 async def list_organizations(call: Call) -> StreamResponse:
     """Every organization with its members."""
     return await table_response(call, Organization, _organization)
@@ -315,7 +311,7 @@ def _organization(view: View, row: Organization) -> dict[str, object]:
 
 
 @routes.get("/unattended", allow=READ)
-@Spec(paginated=True)
+@Spec(returns="[{name: str, hub: bool}]", paginated=True)
 async def without_administrators(call: Call) -> StreamResponse:
     """List the organizations, and the hub itself, that have no active administrator."""
     found = await missing_administrators.find(call.hub.store)
@@ -323,8 +319,7 @@ async def without_administrators(call: Call) -> StreamResponse:
 
 
 @routes.get("/public-key", allow=READ)
-async def public_key(call: Call) -> StreamResponse:
+@Spec(returns="{pem: str, fingerprint: str}")
+async def public_key(call: Call) -> object:
     """The hub's key and fingerprint."""
-    return json_response(
-        {"pem": call.hub.keys.public_key_pem.decode(), "fingerprint": call.hub.keys.fingerprint}
-    )
+    return {"pem": call.hub.keys.public_key_pem.decode(), "fingerprint": call.hub.keys.fingerprint}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from typing import Any
 
 from aiohttp.web import StreamResponse
 
@@ -14,24 +15,18 @@ from hexhub.formats import osv
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.specs import Query, Spec
 from hexhub.sites.shared.lock_reports import acceptance_json
 
 routes = Routes(operator_pipeline)
 
+ACCEPTANCE = """{organization: str, project: str|null, advisory: str, reason: str,
+    expires_on: str, expired: bool, accepted_by: str, accepted_at: time}"""
 
-async def read_advisories(call: Call) -> list[osv.Vulnerability]:
-    """Parse `advisories` in the request body. Raises Invalid."""
-    given = call.body.get("advisories")
-    if not isinstance(given, list):
-        raise Invalid({"advisories": "must be a list of OSV objects"})
+
+async def read_advisories(given: list[Any]) -> list[osv.Vulnerability]:
+    """Parse OSV records. Raises Invalid."""
     try:
         return await asyncio.to_thread(lambda: [osv.read(value) for value in given])
     except Malformed as error:
@@ -39,18 +34,21 @@ async def read_advisories(call: Call) -> list[osv.Vulnerability]:
 
 
 @routes.post("/advisories", allow=WRITE)
-@Spec(body={"advisories": list})
-async def put(call: Call) -> StreamResponse:
+@Spec(returns="{read: int, changed: [str]}")
+async def put(call: Call, *, advisories_: list[Any]) -> object:
     """Store the advisories in `advisories`: all of them, or none when one is invalid."""
-    entries = await read_advisories(call)
+    entries = await read_advisories(advisories_)
     changed = await call.hub.store.transact(
         advisories.put, operator_origin(call), entries, call.now, call.hub.url
     )
-    return json_response({"read": len(entries), "changed": changed})
+    return {"read": len(entries), "changed": changed}
 
 
 @routes.get("/advisories", allow=READ)
-@Spec(paginated=True)
+@Spec(
+    returns="[{id: str, summary: str, rating: str|null, packages: [str], withdrawn: bool}]",
+    paginated=True,
+)
 async def index(call: Call) -> StreamResponse:
     """Every stored advisory."""
     with call.hub.store.view() as view:
@@ -70,10 +68,9 @@ async def index(call: Call) -> StreamResponse:
 
 
 @routes.get("/accepted-advisories/{organization}", allow=READ)
-@Spec(query={"project": str | None}, paginated=True)
-async def list_accepted(call: Call) -> StreamResponse:
+@Spec(returns=[ACCEPTANCE], paginated=True)
+async def list_accepted(call: Call, *, project: Query[str | None]) -> StreamResponse:
     """The accepted advisories of an organization, or those that apply to its `project`."""
-    project = call.query.get("project")
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
         rows = accepted_advisories.of_organization(view, name)
@@ -86,20 +83,20 @@ def _acceptance_key(call: Call) -> tuple[str, str, str]:
 
 
 @routes.put("/accepted-advisories/{organization}/{advisory}", allow=WRITE)
-@Spec(body={"reason": str, "expires_on": str | None}, query={"project": str | None})
-async def accept(call: Call) -> StreamResponse:
+@Spec(returns=ACCEPTANCE, query={"project": str | None})
+async def accept(call: Call, *, reason: str, expires_on: str | None) -> object:
     """Accept an advisory."""
-    terms = (call.body.get("reason"), call.body.get("expires_on"))
+    terms = (reason, expires_on)
     row = await call.hub.store.transact(
         accepted_advisories.accept, operator_origin(call), *_acceptance_key(call), *terms, call.now
     )
-    return json_response(acceptance_json(row, call.now))
+    return acceptance_json(row, call.now)
 
 
 @routes.delete("/accepted-advisories/{organization}/{advisory}", allow=WRITE)
-@Spec(query={"project": str | None})
-async def revoke(call: Call) -> StreamResponse:
+@Spec(returns="{revoked: str}", query={"project": str | None})
+async def revoke(call: Call) -> object:
     """Revoke the acceptance of an advisory."""
     key = _acceptance_key(call)
     await call.hub.store.transact(accepted_advisories.revoke, operator_origin(call), *key, call.now)
-    return json_response({"revoked": call.path["advisory"]})
+    return {"revoked": call.path["advisory"]}

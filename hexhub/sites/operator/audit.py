@@ -5,21 +5,14 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from itertools import islice
 
-from aiohttp.web import StreamResponse
-
 from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain.core import audit
 from hexhub.errors import BadRequest
-from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import (
-    READ,
-    json_response,
-    operator_pipeline,
-)
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import READ, operator_pipeline
+from hexhub.sites.operator.specs import Query, Spec
 from hexhub.tasks import audit_chain
 
 routes = Routes(operator_pipeline)
@@ -29,8 +22,14 @@ PLACE_DIGITS_MAX = 12
 
 
 @routes.get("/audit", allow=READ)
-@Spec(query={"since": str | None, "after": str | None, "standard_names": bool})
-async def export(call: Call) -> StreamResponse:
+@Spec(
+    returns="""[{place: int, previous: str|null, moment: time, by: str, n: str, action: str,
+    params: object, user: str|null, organization: str|null, package: str|null, key: str|null,
+    ip: str, user_agent: str, hash: str|null, position~: int, timestamp~: time, actor~: str}]"""
+)
+async def export(
+    call: Call, *, since: Query[str | None], after: Query[str | None], standard_names: Query[bool]
+) -> object:
     """Up to 500 records after the position `after`, not older than `since`.
 
     `standard_names` adds `position`, `timestamp` and `actor` beside `place`, `moment` and `by`.
@@ -38,15 +37,16 @@ async def export(call: Call) -> StreamResponse:
     """
     store = call.hub.store
     await audit_chain.seal_waiting(store)
-    since, after = _moment(call.query.get("since")), _place(call.query.get("after"))
-    standard = parameters.flag(call, "standard_names")
+    start, place = _moment(since), _place(after)
 
     def read(view: View) -> list[audit.Params]:
-        found = audit.chain(view, after=after, since=since)
+        found = audit.chain(view, after=place, since=start)
         records = [audit.export_record(row) for row in islice(found, LINES_MAX)]
-        return [each | audit.standard_fields(each) for each in records] if standard else records
+        if standard_names:
+            return [each | audit.standard_fields(each) for each in records]
+        return records
 
-    return json_response(await table_scans.read_in_thread(store, read))  # `since` may skip years
+    return await table_scans.read_in_thread(store, read)  # `since` may skip years
 
 
 def _moment(text: str | None) -> datetime | None:

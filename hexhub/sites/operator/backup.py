@@ -17,19 +17,11 @@ from hexhub.domain.core import encryption
 from hexhub.domain.hub_config import batches
 from hexhub.domain.operations import secret_rotation
 from hexhub.errors import Forbidden, Invalid, Unauthenticated
-from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Hook, Identity, NamedUpstream, TwoFactor
-from hexhub.sites.operator.pipeline import (
-    LOCAL,
-    READ,
-    WRITE,
-    json_response,
-    operator_pipeline,
-    require_unrevoked,
-)
+from hexhub.sites.operator.pipeline import LOCAL, READ, WRITE, operator_pipeline, require_unrevoked
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
@@ -38,19 +30,12 @@ EMPTY_GZIP_MEMBER = gzip.compress(b"", mtime=0)
 
 
 @routes.post("/backup", allow=WRITE)
-@Spec(body={"passphrase": str | None, "tables_only": bool}, audit=True, produces="application/gzip")
-async def create(call: Call) -> StreamResponse:
+@Spec(audit=True, produces="application/gzip")
+async def create(call: Call, *, passphrase: str | None, tables_only: bool) -> StreamResponse:
     """Stream a backup. Secrets are encrypted with `passphrase`, or omitted if it is null."""
-    passphrase = call.body.get("passphrase")
-    if passphrase is not None and (
-        not isinstance(passphrase, str) or len(passphrase) < secret.PASSPHRASE_MIN
-    ):
+    if passphrase is not None and len(passphrase) < secret.PASSPHRASE_MIN:
         raise Invalid({"passphrase": f"should be at least {secret.PASSPHRASE_MIN} character(s)"})
-    pieces = write.stream(
-        call.hub.backup_source(),
-        passphrase=passphrase,
-        tables_only=parameters.flag(call, "tables_only"),
-    )
+    pieces = write.stream(call.hub.backup_source(), passphrase=passphrase, tables_only=tables_only)
     pieces = _keep_alive(pieces, call.hub.timings.backup_keepalive_s)
     first = await anext(pieces)  # an early error returns a status instead of truncating the stream
     body = _until_revoked(call, _all(first, pieces))
@@ -88,15 +73,15 @@ async def _all(first: bytes, pieces: AsyncIterator[bytes]) -> AsyncIterator[byte
 
 
 @routes.post("/secret/rotate", allow=LOCAL)
-@Spec(body={"secret": str})
-async def rotate(call: Call) -> StreamResponse:
+@Spec()
+async def rotate(call: Call, *, secret_: str) -> object:
     """Encrypt the stored secrets with `secret`. Every node must be restarted with it."""
-    hub, new = call.hub, _given_secret(call)
+    hub, new = call.hub, _parse_secret(secret_)
     with hub.store.view() as view:
         batches.require_none(view)
     count = await reencryption.rotate(hub.store, hub.keys.root, new)
     signed_out, unreadable = await _sign_out_everyone(call), await _unreadable(call, new)
-    return json_response({"rewrapped": count, "unreadable": unreadable, "signed_out": signed_out})
+    return {"rewrapped": count, "unreadable": unreadable, "signed_out": signed_out}
 
 
 async def _sign_out_everyone(call: Call) -> bool:
@@ -111,29 +96,29 @@ async def _sign_out_everyone(call: Call) -> bool:
 
 
 @routes.post("/secret/repair", allow=WRITE)
-@Spec(body={"secret": str | None}, audit=True)
-async def repair(call: Call) -> StreamResponse:
+@Spec(returns="{rewrapped: int, unreadable: [{name: str, fix: str}]}", audit=True)
+async def repair(call: Call, *, secret_: str | None) -> object:
     """Re-encrypt the values that the earlier root secret `secret` decrypts, and list the rest."""
     hub, count = call.hub, 0
     with hub.store.view() as view:
         encryption.require_current(view, hub.keys.root)
-    if "secret" in call.body:
-        count = await reencryption.repair(hub.store, _given_secret(call), hub.keys.root)
-    return json_response({"rewrapped": count, "unreadable": await _unreadable(call, hub.keys.root)})
+    if secret_ is not None:
+        count = await reencryption.repair(hub.store, _parse_secret(secret_), hub.keys.root)
+    return {"rewrapped": count, "unreadable": await _unreadable(call, hub.keys.root)}
 
 
 @routes.get("/secret/status", allow=READ)
-async def secret_status(call: Call) -> StreamResponse:
+@Spec(returns="{stale: bool, unreadable: array|null}")
+async def secret_status(call: Call) -> object:
     """Report whether this node's root secret is stale, or else which values it cannot decrypt."""
     with call.hub.store.view() as view:
         stale = not encryption.is_current(view, call.hub.keys.root)
     unreadable = None if stale else await _unreadable(call, call.hub.keys.root)
-    return json_response({"stale": stale, "unreadable": unreadable})
+    return {"stale": stale, "unreadable": unreadable}
 
 
-def _given_secret(call: Call) -> bytes:
-    given = call.body.get("secret")
-    if not isinstance(given, str) or len(given) < SECRET_MIN:
+def _parse_secret(given: str) -> bytes:
+    if len(given) < SECRET_MIN:
         raise Invalid({"secret": f"should be at least {SECRET_MIN} character(s)"})
     return given.encode()
 

@@ -9,13 +9,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import CiLogin
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
@@ -34,7 +28,11 @@ def _serialize(row: CiLogin) -> dict[str, object]:
 
 
 @routes.get(PATH, allow=READ)
-@Spec(paginated=True)
+@Spec(
+    returns="""[{login: str, username: str, pinned_id: str|null, created_by: str,
+    created_at: time}]""",
+    paginated=True,
+)
 async def list_logins(call: Call) -> StreamResponse:
     """List the logins of a CI provider that are mapped to accounts."""
     with call.hub.store.view() as view:
@@ -42,20 +40,23 @@ async def list_logins(call: Call) -> StreamResponse:
 
 
 @routes.post(PATH, allow=WRITE)
-@Spec(body={"login": str, "username": str}, status=201)
-async def map_login(call: Call) -> StreamResponse:
+@Spec(
+    returns="{login: str, username: str, pinned_id: str|null, created_by: str, created_at: time}",
+    status=201,
+)
+async def map_login(call: Call, *, login: str, username: str) -> object:
     """Map a CI login to an account, which then cannot approve the releases of its runs."""
-    login, username = (str(call.body.get(name, "")) for name in ("login", "username"))
     row = await call.hub.store.transact(
         ci_logins.put, operator_origin(call), call.path["name"], login, username, call.now
     )
-    return json_response(_serialize(row), 201)
+    return _serialize(row)
 
 
 @routes.delete(PATH + "/{login}", allow=WRITE)
-async def unmap_login(call: Call) -> StreamResponse:
+@Spec(returns="{login: str, username: str, pinned_id: str|null, created_by: str, created_at: time}")
+async def unmap_login(call: Call) -> object:
     """Remove the mapping of a CI login."""
     row = await call.hub.store.transact(
         ci_logins.remove, operator_origin(call), call.path["name"], call.path["login"], call.now
     )
-    return json_response(_serialize(row))
+    return _serialize(row)

@@ -7,19 +7,11 @@ from aiohttp.web import StreamResponse
 from cluster import NotJoined
 from hexhub.backup import assignment
 from hexhub.domain.core import cluster_version, settings
-from hexhub.errors import Invalid, Unavailable
-from hexhub.http import parameters
+from hexhub.errors import Unavailable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import (
-    LOCAL,
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import LOCAL, READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.specs import Query, Spec, json_response
 from hexhub.sites.shared import (
     cluster_changes,
     cluster_members,
@@ -30,7 +22,8 @@ from hexhub.sites.shared import (
 
 routes = Routes(operator_pipeline)
 
-CHANGE = Spec(query=cluster_requests.QUERY, audit=True)
+VOTER_CHANGE = """{pending_objects: int, sources: [str], lost: [{used_by: str, object: str,
+    mirror: bool}]}"""
 
 
 async def _change(call: Call, action: cluster_changes.Action, name: str) -> StreamResponse:
@@ -38,11 +31,22 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
 
 
 @routes.get("/cluster", allow=READ)
-@Spec(query={"objects": bool})
-async def show(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{node: str, cluster: str|null, role: str, replica: bool,
+    stale_seconds: float|null, leader: str|null, term: int, quorum: bool, applied: int,
+    commit: int, members: [{name: str, role: str, replica: bool, reachable: bool, applied: int,
+    lag: int, address: str, version: str, missing_objects~: int|null, on_demand~: bool}],
+    blobs_behind=pending_objects: int, version: str, disk_free: int|null, removed: bool,
+    former_member: bool, state: str, state_reason: str, next_step: str, backup_voters: [str],
+    backups_unassigned: bool, migration: {pending: bool, target_schema: int, waiting_for: [str],
+    oldest_release: str}, first_release: str, drained: bool, schema: int,
+    waits_for=waiting_for: str, refused: {'*': str}, suspended: str, duplicates: {'*': str},
+    conflicts: [str], rejoin_refusal: str, set_aside: {'*': str}}"""
+)
+async def show(call: Call, *, objects: Query[bool]) -> StreamResponse:
     """The members as this node sees them. `objects` also queries their `missing_objects`."""
     hub = call.hub
-    backlogs = await hub.backlogs.of_members() if parameters.flag(call, "objects") else None
+    backlogs = await hub.backlogs.of_members() if objects else None
     value = cluster_members.state(
         hub.node, hub.state.current, hub.storage.behind, insider=True, backlogs=backlogs
     )
@@ -57,35 +61,34 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.get("/cluster/safety", allow=READ)
-@Spec(query={"wait": str | None})
-async def safety(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{safe: bool, waits_for=waiting_for: str, voters: int, lost: [{used_by: str,
+    object: str, mirror: bool}]}""",
+    query={"wait": str | None},
+)
+async def safety(call: Call) -> object:
     """Check whether a voter can be stopped or removed. Allow `wait` seconds for replication."""
-    return json_response(await cluster_safety.check(call.hub, cluster_requests.wait_of(call) or 0))
+    return await cluster_safety.check(call.hub, cluster_requests.wait_of(call) or 0)
 
 
 @routes.get("/cluster/clocks", allow=READ)
-async def clocks(call: Call) -> StreamResponse:
+@Spec(returns="{'*': float|null}")
+async def clocks(call: Call) -> object:
     """Return each member's clock offset in seconds: positive if ahead, null if unreachable."""
-    return json_response(await call.hub.clocks.measure_offsets() if call.hub.clocks else {})
+    return await call.hub.clocks.measure_offsets() if call.hub.clocks else {}
 
 
 @routes.post("/cluster/join", allow=LOCAL)
-@Spec(body={"target": str, "discard": str | None, "replica": bool})
-async def join(call: Call) -> StreamResponse:
+@Spec()
+async def join(call: Call, *, target: str, discard: str | None, replica: bool) -> object:
     """Join the cluster of `target`. `discard` must name this node to allow deleting its data."""
-    return json_response(
-        await cluster_members.join(
-            call.hub,
-            operator_origin(call),
-            call.body.get("target"),
-            call.body.get("discard"),
-            replica=parameters.flag(call, "replica"),
-        )
+    return await cluster_members.join(
+        call.hub, operator_origin(call), target, discard, replica=replica
     )
 
 
 @routes.post("/cluster/leave", allow=WRITE)
-@CHANGE
+@Spec(returns=(VOTER_CHANGE, "{left~: str}"), query=cluster_requests.QUERY, audit=True)
 async def leave(call: Call) -> StreamResponse:
     """Copy this node's objects to the other voters, and leave the cluster.
 
@@ -96,68 +99,70 @@ async def leave(call: Call) -> StreamResponse:
 
 
 @routes.post("/cluster/init", allow=LOCAL)
-async def init(call: Call) -> StreamResponse:
+@Spec()
+async def init(call: Call) -> object:
     """Start a former member or an unjoined node as a new hub."""
-    return json_response(cluster_members.start_new_hub(call.hub))
+    return cluster_members.start_new_hub(call.hub)
 
 
 @routes.post("/cluster/drain", allow=WRITE)
-@Spec(audit=True)
-async def drain(call: Call) -> StreamResponse:
+@Spec(returns="{node: str, drained: bool, leader: str|null}", audit=True)
+async def drain(call: Call) -> object:
     """Fail the health checks and hand over leadership, but keep serving."""
-    return json_response(await cluster_members.set_drained(call.hub, drained=True))
+    return await cluster_members.set_drained(call.hub, drained=True)
 
 
 @routes.post("/cluster/undrain", allow=WRITE)
-@Spec(audit=True)
-async def undrain(call: Call) -> StreamResponse:
+@Spec(returns="{node: str, drained: bool, leader: str|null}", audit=True)
+async def undrain(call: Call) -> object:
     """Pass the health checks again."""
-    return json_response(await cluster_members.set_drained(call.hub, drained=False))
+    return await cluster_members.set_drained(call.hub, drained=False)
 
 
 @routes.get("/tasks", allow=READ)
-async def tasks(call: Call) -> StreamResponse:
+@Spec(
+    returns="""[{name: str, state: str, last_success: time|null, failures: int,
+    consecutive_failures: int, last_error: str|null}]"""
+)
+async def tasks(call: Call) -> object:
     """The status of this node's background tasks."""
-    return json_response(task_status.report(call.hub.tasks))
+    return task_status.report(call.hub.tasks)
 
 
 @routes.post("/cluster/members/{name}/remove", allow=WRITE)
-@CHANGE
+@Spec(returns=(VOTER_CHANGE, "{removed~: str}"), query=cluster_requests.QUERY, audit=True)
 async def remove(call: Call) -> StreamResponse:
     """Remove another member. The parameters are those of `/cluster/leave`."""
     return await _change(call, "remove", call.path["name"])
 
 
 @routes.post("/cluster/members/{name}/promote", allow=WRITE)
-@CHANGE
+@Spec(returns=(VOTER_CHANGE, "{member: str, role: str}"), query=cluster_requests.QUERY, audit=True)
 async def promote(call: Call) -> StreamResponse:
     """Make a read replica a voter. Repeat the request until `pending_objects` is 0."""
     return await _change(call, "promote", call.path["name"])
 
 
 @routes.post("/cluster/members/{name}/demote", allow=WRITE)
-@CHANGE
+@Spec(returns=(VOTER_CHANGE, "{member: str, role: str}"), query=cluster_requests.QUERY, audit=True)
 async def demote(call: Call) -> StreamResponse:
     """Make a voter a read replica. Repeat the request until `pending_objects` is 0."""
     return await _change(call, "demote", call.path["name"])
 
 
 @routes.post("/cluster/transfer", allow=WRITE)
-@Spec(body={"to": str | None}, audit=True)
-async def transfer(call: Call) -> StreamResponse:
+@Spec(returns="{leader: str|null}", audit=True)
+async def transfer(call: Call, *, to: str | None) -> object:
     """Transfer leadership to the member `to`, or to the most up-to-date one."""
-    to = call.body.get("to")
-    if to is not None and not isinstance(to, str):
-        raise Invalid({"to": "must be the name of a member"})
     try:
-        return json_response(await cluster_members.transfer(call.hub, to))
+        return await cluster_members.transfer(call.hub, to)
     except NotJoined as error:
         raise Unavailable(f"leadership was not transferred: {error}") from error
 
 
 @routes.post("/cluster/snapshot", allow=WRITE)
-@Spec(audit=True)
-async def snapshot(call: Call) -> StreamResponse:
+@Spec(returns="{folder: str}", audit=True)
+async def snapshot(call: Call) -> object:
     """Write a snapshot of the tables now."""
     folder = await call.hub.node.snapshot()
-    return json_response({"folder": str(folder)})
+    return {"folder": str(folder)}

@@ -21,9 +21,10 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler
 from hexhub.schema import Job
-from hexhub.sites.operator import standard_names
-from hexhub.sites.operator.jobs import describe_job
-from hexhub.sites.operator.pipeline import READ, json_response, operator_origin
+from hexhub.sites.operator import shapes, standard_names
+from hexhub.sites.operator.jobs import JOB, describe_job
+from hexhub.sites.operator.pipeline import READ, operator_origin
+from hexhub.sites.operator.specs import json_response
 from hexhub.tasks.jobs import Progress
 
 
@@ -69,7 +70,7 @@ async def run(call: Call, behavior: Behavior, handler: Handler) -> StreamRespons
 
 
 async def _accepted(call: Call, job: Job) -> Response:
-    aliases = standard_names.ALIASES["GET /jobs/{id}"]
+    aliases = shapes.aliases_of(JOB)
     body = await standard_names.add_to_json(msgspec.json.encode(describe_job(call, job)), aliases)
     response = json_response(msgspec.Raw(body), 202)
     response.headers[JOB_HEADER] = job.id

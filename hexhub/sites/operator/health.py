@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import READ, json_response, operator_pipeline
+from hexhub.sites.operator.pipeline import READ, operator_pipeline
+from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import health_checks
 
 routes = Routes(operator_pipeline)
@@ -21,11 +20,12 @@ CHECKS = {
 
 
 @routes.get("/health/{check}", allow=READ)
-async def run_check(call: Call) -> StreamResponse:
+@Spec(returns="{status: int, body: object}")
+async def run_check(call: Call) -> object:
     """Return the `status` and `body` of the health check `all`, `live`, `read` or `ready`."""
     check = CHECKS.get(call.path["check"])
     if check is None:
         raise NotFound(f"the health checks are {', '.join(CHECKS)}")
     body, status = await check(call)
     # Always 200, because a load balancer would retry a 503 on a healthy node.
-    return json_response({"status": status, "body": body})
+    return {"status": status, "body": body}

@@ -4,22 +4,14 @@ from __future__ import annotations
 
 import re
 
-from aiohttp.web import StreamResponse
 from msgspec.structs import replace
 
 from hexhub.domain.hub_config import config_items, hub_config
-from hexhub.errors import Invalid
 from hexhub.formats.hub_config_file import HubFile
-from hexhub.http import parameters, responses
+from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared.hub_config import apply as apply_files, export_config, warn_of_exclusions
 
@@ -29,7 +21,8 @@ EARLIER_CLI = re.compile(r"HexHub/0\.[0-4]\.\S* \(cli\)")
 
 
 @routes.get("/setup", allow=WRITE)
-async def export(call: Call) -> StreamResponse:
+@Spec(returns="object")
+async def export(call: Call) -> object:
     """Export the hub's configuration, which can contain full webhook URLs."""
     await warn_of_exclusions(call)
     file = await export_config(call.hub)
@@ -37,7 +30,7 @@ async def export(call: Call) -> StreamResponse:
         omitted = "warning: this export omits allowed names or a removed issuer: upgrade the CLI"
         responses.prepend_message(call, omitted)
         file = reduced
-    return json_response(file)
+    return file
 
 
 def _for_earlier_cli(file: HubFile) -> HubFile:
@@ -50,26 +43,26 @@ def _for_earlier_cli(file: HubFile) -> HubFile:
 
 
 @routes.put("/setup", allow=WRITE)
-@Spec(body={"files": list[dict[str, object]], "prune": bool, "dry_run": bool})
-async def apply(call: Call) -> StreamResponse:
+@Spec(returns="[{sign=operation: str, part=item: str, before: any, after: any, withholds~: [str]}]")
+async def apply(
+    call: Call, *, files: list[dict[str, object]], prune: bool, dry_run: bool
+) -> object:
     """Apply `files`, or only list the changes if `dry_run` (or `plan`) is set."""
-    given = call.body.get("files")
-    if not isinstance(given, list):
-        raise Invalid({"files": "must be a list"})
     changes, _ = await apply_files(
         call.hub,
         operator_origin(call),
-        map(config_items.to_hub_file, given),
+        map(config_items.to_hub_file, files),
         call.now,
-        prune=parameters.flag(call, "prune"),
-        plan=parameters.dry_run(call),
+        prune=prune,
+        plan=dry_run,
     )
-    return json_response(list(map(hub_config.serialize_change, changes)))
+    return list(map(hub_config.serialize_change, changes))
 
 
 @routes.get("/setup/file", allow=READ)
-async def file_status(call: Call) -> StreamResponse:
+@Spec(returns="object|null")
+async def file_status(call: Call) -> object:
     """Return the status of the HEXHUB_APPLY file, or null if none is configured."""
     of = call.hub.config_file
     value = {"path": str(of.path), "state": of.state, "level": of.level}
-    return json_response(value if of.path else None)
+    return value if of.path else None

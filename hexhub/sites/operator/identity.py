@@ -13,7 +13,6 @@ from hexhub.domain.auth import oauth_clients
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities
 from hexhub.errors import Invalid
-from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import OauthClient
@@ -22,7 +21,6 @@ from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
     is_remote,
-    json_response,
     operator_origin,
     operator_pipeline,
 )
@@ -30,9 +28,16 @@ from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
+CLIENT = """{client_id: str, name: str, confidential: bool, grants: [str],
+    redirect_uris: [str], scopes: [str]}"""
+
 
 @routes.get("/whoami", allow=READ)
-async def whoami(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{username: str, permission: str, credential: str, name: str|null,
+    expires_at: time|null, url: str, node: str, version: str}"""
+)
+async def whoami(call: Call) -> object:
     """Describe the caller, their credential, and the node that served the request."""
     hub, actor = call.hub, call.actor
     credential, name, expires_at = "socket", None, None
@@ -41,18 +46,16 @@ async def whoami(call: Call) -> StreamResponse:
     elif actor.token is not None:
         credential, expires_at = "token", actor.token.refresh_until
     writes = not is_remote(call) or permissions.allows(actor, scopes.ADMIN)
-    return json_response(
-        {
-            "username": actor.name,
-            "permission": scopes.ADMIN if writes else scopes.ADMIN_READ,
-            "credential": credential,
-            "name": name,
-            "expires_at": expires_at,
-            "url": hub.url,
-            "node": hub.node.settings.name,
-            "version": __version__,
-        }
-    )
+    return {
+        "username": actor.name,
+        "permission": scopes.ADMIN if writes else scopes.ADMIN_READ,
+        "credential": credential,
+        "name": name,
+        "expires_at": expires_at,
+        "url": hub.url,
+        "node": hub.node.settings.name,
+        "version": __version__,
+    }
 
 
 def _username(call: Call) -> str:
@@ -61,39 +64,41 @@ def _username(call: Call) -> str:
 
 
 @routes.post("/users/{name}/two-factor/off", allow=WRITE)
-async def two_factor_off(call: Call) -> StreamResponse:
+@Spec(returns="{username: str}")
+async def two_factor_off(call: Call) -> object:
     """Disable 2FA for a user who has lost their device and recovery codes."""
     username = _username(call)
     await call.hub.store.transact(two_factor.disable, operator_origin(call), username, call.now)
-    return json_response({"username": username})
+    return {"username": username}
 
 
 @routes.post("/users/{name}/sessions/end", allow=WRITE)
-async def end_sessions(call: Call) -> StreamResponse:
+@Spec(returns="{username: str}")
+async def end_sessions(call: Call) -> object:
     """Revoke a user's browser and client sessions. API keys stay valid."""
     username = _username(call)
     await call.hub.store.transact(sessions.sign_out, operator_origin(call), username, call.now)
-    return json_response({"username": username})
+    return {"username": username}
 
 
 @routes.post("/users/{name}/unlink", allow=WRITE)
-async def unlink(call: Call) -> StreamResponse:
+@Spec(returns="{username: str, issuer: str, subject: str}")
+async def unlink(call: Call) -> object:
     """Unlink an account's SSO identity and revoke its sessions. API keys stay valid."""
     username = _username(call)
     identity = await call.hub.store.transact(
         identities.unlink, operator_origin(call), username, call.now
     )
-    return json_response(
-        {"username": username, "issuer": identity.issuer, "subject": identity.subject}
-    )
+    return {"username": username, "issuer": identity.issuer, "subject": identity.subject}
 
 
 @routes.post("/users/{name}/delete", allow=WRITE)
-async def delete_user(call: Call) -> StreamResponse:
+@Spec(returns="{username: str}")
+async def delete_user(call: Call) -> object:
     """Permanently delete an account."""
     username = _username(call)
     await call.hub.store.transact(accounts.delete, operator_origin(call), username, call.now)
-    return json_response({"username": username})
+    return {"username": username}
 
 
 def _client(client: OauthClient) -> dict[str, object]:
@@ -108,7 +113,7 @@ def _client(client: OauthClient) -> dict[str, object]:
 
 
 @routes.get("/clients", allow=READ)
-@Spec(paginated=True)
+@Spec(returns=[CLIENT], paginated=True)
 async def list_clients(call: Call) -> StreamResponse:
     """List OAuth clients, including the built-in ones for package managers."""
     with call.hub.store.view() as view:
@@ -116,25 +121,24 @@ async def list_clients(call: Call) -> StreamResponse:
 
 
 @routes.post("/clients", allow=WRITE)
-@Spec(
-    body={"name": str, "redirect_uris": list[str], "scopes": list[str], "confidential": bool},
-    status=201,
-)
-async def create_client(call: Call) -> StreamResponse:
+@Spec(returns=(CLIENT, "{client_secret: str|null}"), status=201)
+async def create_client(
+    call: Call, *, name: str, redirect_uris: list[str], scopes: list[str], confidential: bool
+) -> object:
     """Create a client for a web application; only this response contains its secret."""
-    hub, body = call.hub, call.body
-    secret = hub.new_token() if parameters.flag(call, "confidential") else None
+    hub = call.hub
+    secret = hub.new_token() if confidential else None
     client = OauthClient(
         client_id=str(uuid.uuid4()),
-        name=_text(body.get("name"), "name"),
+        name=_text(name, "name"),
         secret_hash=hub.secret_hash(secret) if secret else None,
         grants=(oauth_clients.CODE, oauth_clients.REFRESH),
-        redirect_uris=_texts(body.get("redirect_uris"), "redirect_uris"),
-        scopes=_texts(body.get("scopes"), "scopes"),
+        redirect_uris=_texts(redirect_uris, "redirect_uris"),
+        scopes=_texts(scopes, "scopes"),
     )
     oauth_clients.check(client)
     await hub.store.transact(oauth_clients.put, operator_origin(call), client, call.now)
-    return json_response(_client(client) | {"client_secret": secret}, 201)
+    return _client(client) | {"client_secret": secret}
 
 
 def _text(value: object, field: str) -> str:
@@ -150,7 +154,8 @@ def _texts(value: object, field: str) -> tuple[str, ...]:
 
 
 @routes.post("/clients/{client}/remove", allow=WRITE)
-async def remove_client(call: Call) -> StreamResponse:
+@Spec(returns="{sessions: int}")
+async def remove_client(call: Call) -> object:
     """Remove a client and revoke its sessions."""
     store, client = call.hub.store, call.path["client"]
     found = await table_scans.read_in_thread(store, oauth_clients.sessions_of, client)
@@ -162,4 +167,4 @@ async def remove_client(call: Call) -> StreamResponse:
     ended = await store.transact_in_thread(
         oauth_clients.remove, operator_origin(call), client, call.now, terminated=done
     )
-    return json_response({"sessions": ended})
+    return {"sessions": ended}

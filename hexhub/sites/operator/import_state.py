@@ -6,8 +6,6 @@ import asyncio
 from dataclasses import asdict
 from typing import Any
 
-from aiohttp.web import StreamResponse
-
 from cluster import Store
 from hexhub.derived import table_scans
 from hexhub.domain.publishing import import_history, imports
@@ -20,8 +18,8 @@ from hexhub.sites.operator.importing import (
     parse_dependencies,
     target_repository,
 )
-from hexhub.sites.operator.pipeline import READ, WRITE, json_response, operator_pipeline
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline
+from hexhub.sites.operator.specs import Query, Spec
 
 LOOKUPS_AT_ONCE = 16
 
@@ -29,14 +27,20 @@ routes = Routes(operator_pipeline)
 
 
 @routes.get("/import/package", allow=READ)
-@Spec(query={"repository": str | None, "package": str})
-async def show_package(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{owners: {'*': str}, releases: {'*': {outer: str, inner: str,
+    dependencies: {'*': str}, retired: bool, reason: str|null, message: str|null,
+    docs: str|null}}, missing_objects: [str], changes: {moved_to: str|null, reverted: [str],
+    published: [str], retirements: [str], docs: [str], owners: [str], imported_owners: [str],
+    transferred: bool, stand_in: str|null}}""",
+    query={"repository": str | None},
+)
+async def show_package(call: Call, *, package: Query[str]) -> object:
     """Return the releases and owners of `package`, and the `changes` that no import made.
 
     `missing_objects` has the checksums of its tarballs and docs that are missing or damaged.
     """
-    store, name = call.hub.store, call.query.get("package", "")
-    value = await asyncio.to_thread(_read, store, target_repository(call), name)
+    value = await asyncio.to_thread(_read, call.hub.store, target_repository(call), package)
     checksums = [
         each[part]
         for each in value["releases"].values()
@@ -48,7 +52,7 @@ async def show_package(call: Call) -> StreamResponse:
         batch = checksums[start : start + LOOKUPS_AT_ONCE]
         stored = await asyncio.gather(*(is_stored(call, bytes.fromhex(each)) for each in batch))
         missing += [each for each, found in zip(batch, stored, strict=True) if not found]
-    return json_response(value | {"missing_objects": missing})
+    return value | {"missing_objects": missing}
 
 
 def _read(store: Store, repository: str, name: str) -> dict[str, Any]:
@@ -81,41 +85,34 @@ def _release(release: Release) -> dict[str, object]:
 
 
 @routes.post("/import/dependencies", allow=WRITE)
-@Spec(
-    body={"package": str, "version": str, "outer": str, "dependencies": str},
-    query={"repository": str | None},
-)
-async def repair_dependencies(call: Call) -> StreamResponse:
+@Spec(returns="{state: str}", query={"repository": str | None})
+async def repair_dependencies(
+    call: Call, *, package: str, version: str, outer: str, dependencies: str
+) -> object:
     """Correct the dependency repositories of the release with the checksum `outer`.
 
     `dependencies` lists `REPOSITORY/PACKAGE`, separated by spaces.
     """
-    body = call.body
     changed = await call.hub.store.transact(
         imports.repair_requirements,
         import_origin(call),
         target_repository(call),
-        str(body.get("package")),
-        str(body.get("version")),
-        str(body.get("outer")),
-        parse_dependencies(str(body.get("dependencies"))),
+        package,
+        version,
+        outer,
+        parse_dependencies(dependencies),
         call.now,
     )
-    return json_response({"state": "repaired" if changed else "there"})
+    return {"state": "repaired" if changed else "there"}
 
 
 @routes.post("/import/owner/remove", allow=WRITE)
-@Spec(body={"package": str, "username": str}, query={"repository": str | None})
-async def remove_stand_in(call: Call) -> StreamResponse:
+@Spec(returns="{state: str}", query={"repository": str | None})
+async def remove_stand_in(call: Call, *, package: str, username: str) -> object:
     """Remove an owner that an import assigned only because the real owners were unavailable."""
-    store, key = call.hub.store, (target_repository(call), str(call.body.get("package")))
+    store, key = call.hub.store, (target_repository(call), package)
     changes = await table_scans.read_in_thread(store, lambda view: import_history.read(view, *key))
     removed = await store.transact(
-        imports.remove_stand_in,
-        import_origin(call),
-        *key,
-        str(call.body.get("username")),
-        changes.stand_in,
-        call.now,
+        imports.remove_stand_in, import_origin(call), *key, username, changes.stand_in, call.now
     )
-    return json_response({"state": "removed" if removed else "there"})
+    return {"state": "removed" if removed else "there"}

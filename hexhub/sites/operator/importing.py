@@ -29,12 +29,11 @@ from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
     is_remote,
-    json_response,
     operator_origin,
     operator_pipeline,
     require_unrevoked,
 )
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.specs import Query, Spec
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damaged
 
@@ -106,21 +105,25 @@ async def _restore_object(call: Call, spooled: Spooled) -> str:
 
 @routes.post("/import/release", allow=WRITE)
 @Spec(
+    returns="{package: str, version: str, clash~: str, warnings~: [str], state: str}",
     query={
         "repository": str | None,
         "user": str | None,
         "package": str | None,
         "version": str | None,
-        "outer": str | None,
         "inner": str | None,
         "published_at": str | None,
-        "private_dependencies": str | None,
-        "dependencies": str | None,
-        "dry_run": bool,
     },
     upload=True,
 )
-async def import_release(call: Call) -> StreamResponse:
+async def import_release(
+    call: Call,
+    *,
+    outer: Query[str | None],
+    private_dependencies: Query[str | None],
+    dependencies: Query[str | None],
+    dry_run: Query[bool],
+) -> object:
     """Import a tarball. The returned `state` is "there" if the release already exists.
 
     It is "repaired" if the release exists, but its tarball had to be stored again.
@@ -130,7 +133,7 @@ async def import_release(call: Call) -> StreamResponse:
     hub, repository = call.hub, target_repository(call)
     async with bodies.spool_upload(call) as spooled:
         require_unrevoked(call)
-        if call.query.get("outer") not in (None, spooled.checksum.hex()):
+        if outer not in (None, spooled.checksum.hex()):
             raise Invalid({"tar": "the checksum does not match the source registry"})
         body = await asyncio.to_thread(spooled.read)
         try:
@@ -145,9 +148,9 @@ async def import_release(call: Call) -> StreamResponse:
         warnings: list[str] = []
         candidate = candidates.check(read, repository, new=new, vendors=vendors, warnings=warnings)
         # These may be imported after this release.
-        private = call.query.get("private_dependencies", "").split()
+        private = (private_dependencies or "").split()
         candidate = requirements.assign(repository, candidate, private)
-        pinned = parse_dependencies(call.query.get("dependencies", ""))
+        pinned = parse_dependencies(dependencies or "")
         candidate = requirements.pin(candidate, pinned)
         value: dict[str, object] = {"package": candidate.name, "version": candidate.version}
         with hub.store.view() as view:
@@ -156,16 +159,16 @@ async def import_release(call: Call) -> StreamResponse:
         if found is not None:
             if found.outer_checksum != spooled.checksum:
                 raise Invalid({"version": "already exists with different content"})
-            return json_response(value | {"state": await _restore_object(call, spooled)})
+            return value | {"state": await _restore_object(call, spooled)}
         clash = await _clash(call, repository, candidate.name) if new else "none"
         value |= {"clash": clash, "warnings": warnings}
         published_at = _published_at(call)
-        if parameters.dry_run(call):
+        if dry_run:
             named = "user" in call.query
             publisher = _publisher(call, repository, candidate.name) if named else NOBODY
             with hub.store.view() as view:
                 imports.check_release(view, publisher, repository, candidate, clash, call.now)
-            return json_response(value | {"state": "would be imported"})
+            return value | {"state": "would be imported"}
         await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             imports.import_release,
@@ -178,7 +181,7 @@ async def import_release(call: Call) -> StreamResponse:
             call.now,
             import_origin(call),
         )
-    return json_response(value | {"state": "imported"})
+    return value | {"state": "imported"}
 
 
 async def _clash(call: Call, repository: str, name: str) -> str:
@@ -231,10 +234,14 @@ def _compare(call: Call, read: tarball.Tarball) -> None:
 
 
 @routes.get("/import/releases", allow=READ)
-@Spec(query={"repository": str | None, "package": str}, paginated=True)
-async def list_releases(call: Call) -> StreamResponse:
+@Spec(
+    returns="[{version: str, outer: str, retired: bool, docs: bool}]",
+    query={"repository": str | None},
+    paginated=True,
+)
+async def list_releases(call: Call, *, package: Query[str]) -> StreamResponse:
     """List the existing releases of `package`, so that an import can skip them."""
-    key = target_repository(call), call.query.get("package", "")
+    key = target_repository(call), package
     found = await table_scans.read_in_thread(
         call.hub.store,
         lambda view: list(view.scan(Release, *key)) if view.get(Package, *key) else [],
@@ -254,13 +261,12 @@ async def list_releases(call: Call) -> StreamResponse:
 
 
 @routes.post("/import/docs", allow=WRITE)
-@Spec(
-    query={"repository": str | None, "package": str, "version": str, "dry_run": bool}, upload=True
-)
-async def import_docs(call: Call) -> StreamResponse:
+@Spec(returns="{state: str}", query={"repository": str | None}, upload=True)
+async def import_docs(
+    call: Call, *, package: Query[str], version: Query[str], dry_run: Query[bool]
+) -> object:
     """Import the docs archive of `package` and `version`."""
     hub, repository = call.hub, target_repository(call)
-    package, version = call.query.get("package", ""), call.query.get("version", "")
     async with bodies.spool_upload(call) as spooled:
         require_unrevoked(call)
         body = await asyncio.to_thread(spooled.read)
@@ -271,65 +277,59 @@ async def import_docs(call: Call) -> StreamResponse:
         with hub.store.view() as view:
             found = packages.get_release(view, repository, package, version)
         if found is not None and found.docs_checksum == spooled.checksum:
-            return json_response({"state": await _restore_object(call, spooled)})
-        if parameters.dry_run(call):
+            return {"state": await _restore_object(call, spooled)}
+        if dry_run:
             if found is not None:
                 with hub.store.view() as view:
                     imports.check_docs(view, found, call.now)
-            return json_response({"state": "would be imported"})
+            return {"state": "would be imported"}
         await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             imports.import_docs,
             *(repository, package, version, spooled.checksum, call.now, import_origin(call)),
         )
-    return json_response({"state": "imported"})
+    return {"state": "imported"}
 
 
 @routes.post("/import/owner", allow=WRITE)
-@Spec(
-    body={"package": str, "username": str, "level": str | None, "replace": bool},
-    query={"repository": str | None},
-)
-async def import_owner(call: Call) -> StreamResponse:
+@Spec(returns="{state: str}", query={"repository": str | None})
+async def import_owner(
+    call: Call, *, package: str, username: str, level: str | None, replace: bool
+) -> object:
     """Make `username` an owner of `package`, unless they are one. `replace` sets their level."""
-    body, repository = call.body, target_repository(call)
-    package, username = body.get("package"), body.get("username")
-    if not isinstance(package, str) or not isinstance(username, str):
-        raise BadRequest("package and username must be strings")
+    repository = target_repository(call)
     with call.hub.store.view() as view:
         found = view.get(Owner, repository, package, username)
-    if found and (found.level == body.get("level") or not parameters.flag(call, "replace")):
-        return json_response({"state": "there"})
+    if found and (found.level == level or not replace):
+        return {"state": "there"}
     await call.hub.store.transact(
         owners.put,
         import_origin(call),
         repository,
         package,
         username,
-        body.get("level"),
+        level,
         transfer=False,
         now=call.now,
         tell=False,
     )
-    return json_response({"state": "imported"})
+    return {"state": "imported"}
 
 
 @routes.post("/import/retirement", allow=WRITE)
-@Spec(
-    body={"package": str, "version": str, "reason": str, "message": str | None},
-    query={"repository": str | None},
-)
-async def import_retirement(call: Call) -> StreamResponse:
+@Spec(returns="{state: str}", query={"repository": str | None})
+async def import_retirement(
+    call: Call, *, package: str, version: str, reason: str, message: str | None
+) -> object:
     """Retire `package` `version` for `reason`, with `message`."""
-    body, repository = call.body, target_repository(call)
-    package = str(body.get("package"))
+    repository = target_repository(call)
     await call.hub.store.transact(
         releases.retire,
         import_origin(call),
         repository,
         package,
-        str(body.get("version")),
-        releases.parse_retirement(body.get("reason"), body.get("message")),
+        version,
+        releases.parse_retirement(reason, message),
         call.now,
     )
-    return json_response({"state": "imported"})
+    return {"state": "imported"}

@@ -8,23 +8,20 @@ from hexhub.domain.accounts import invitations, organizations
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import invitations as shared
 
 routes = Routes(operator_pipeline)
 
+INVITATION = """{email: str, role: str, mailed=email_sent: bool, created_by: str,
+    inserted_at: time, expires_at: time}"""
+
 PATH = "/orgs/{organization}/invitations"
 
 
 @routes.get(PATH, allow=READ)
-@Spec(paginated=True)
+@Spec(returns=[INVITATION], paginated=True)
 async def index(call: Call) -> StreamResponse:
     """List pending invitations, sorted by email address."""
     with call.hub.store.view() as view:
@@ -33,21 +30,20 @@ async def index(call: Call) -> StreamResponse:
 
 
 @routes.post(PATH, allow=WRITE)
-@Spec(body={"email": str, "role": str | None}, status=201)
-async def invite(call: Call) -> StreamResponse:
+@Spec(returns=(INVITATION, "{link~: str|null}"), status=201)
+async def invite(call: Call, *, email: str, role: str | None) -> object:
     """Send or resend an invitation."""
-    where, given = call.path["organization"], call.body
-    row, link = await shared.invite(
-        call, operator_origin(call), where, given.get("email"), given.get("role")
-    )
-    return json_response(shared.serialize(row, link), 201)
+    where = call.path["organization"]
+    row, link = await shared.invite(call, operator_origin(call), where, email, role)
+    return shared.serialize(row, link)
 
 
 @routes.delete(PATH + "/{email}", allow=WRITE)
-async def withdraw(call: Call) -> StreamResponse:
+@Spec(returns="{email: str}")
+async def withdraw(call: Call) -> object:
     """Cancel an invitation."""
     where, email = call.path["organization"], call.path["email"]
     await call.hub.store.transact(
         invitations.withdraw, operator_origin(call), where, email, call.now
     )
-    return json_response({"email": email})
+    return {"email": email}

@@ -21,7 +21,6 @@ from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
     is_remote,
-    json_response,
     operator_origin,
     operator_pipeline,
 )
@@ -29,9 +28,13 @@ from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
+JOB = """{id: str, kind: str, about=subject: str, state: str, done: int, total: int|null,
+    failed: int, result: str, command: bool, node: str, started_by: str, started_at: time,
+    ended_at: time|null}"""
+
 
 @routes.get("/jobs", allow=READ)
-@Spec(paginated=True)
+@Spec(returns=[JOB], paginated=True)
 async def list_jobs(call: Call) -> StreamResponse:
     """List the recent jobs of all nodes, newest first."""
     with call.hub.store.view() as view:
@@ -40,13 +43,15 @@ async def list_jobs(call: Call) -> StreamResponse:
 
 
 @routes.get("/jobs/{id}", allow=READ)
-async def show_job(call: Call) -> StreamResponse:
+@Spec(returns=JOB)
+async def show_job(call: Call) -> object:
     """Return a job's progress."""
-    return json_response(describe_job(call, await _find(call)))
+    return describe_job(call, await _find(call))
 
 
 @routes.get("/jobs/{id}/result", allow=READ)
-async def show_result(call: Call) -> StreamResponse:
+@Spec(returns=(JOB, "{response: object|null}"))
+async def show_result(call: Call) -> object:
     """Wait up to a second for a job, and return it with its command's `response`.
 
     Requires the permission that starts the job. `response` is null until the command finishes,
@@ -64,10 +69,11 @@ async def show_result(call: Call) -> StreamResponse:
         with suppress(TimeoutError):
             await asyncio.wait_for(progress.ended.wait(), call.hub.timings.job_result_wait_s)
     output = msgspec.Raw(progress.output) if progress and progress.output else None
-    return json_response(describe_job(call, job) | {"response": output})
+    return describe_job(call, job) | {"response": output}
 
 
 @routes.post("/jobs/{id}/stop", allow=WRITE)
+@Spec(returns=JOB)
 async def stop_job(call: Call) -> StreamResponse:
     """Request that a job stops. Completed work is not undone."""
     await call.hub.store.transact(jobs.stop, operator_origin(call), call.path["id"], call.now)

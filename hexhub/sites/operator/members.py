@@ -11,17 +11,14 @@ from hexhub.domain.accounts import organizations, pending_members
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, Membership
+from hexhub.sites.operator.access_review import GRANT, OWNERSHIP
 from hexhub.sites.operator.paging import list_response, table_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
+
+MEMBER = "{organization: str, username: str, role: str}"
 
 MEMBERS = "/orgs/{organization}/members"
 
@@ -31,7 +28,7 @@ def _shown(row: Membership) -> dict[str, str]:
 
 
 @routes.get(MEMBERS, allow=READ)
-@Spec(query={"after": str | None}, paginated=True)
+@Spec(returns=[(MEMBER, "{groups: [str]}")], query={"after": str | None}, paginated=True)
 async def index(call: Call) -> StreamResponse:
     """Members by name."""
     with call.hub.store.view() as view:
@@ -45,7 +42,7 @@ def _with_groups(view: View, row: Membership) -> dict[str, object]:
 
 
 @routes.get("/orgs/{organization}/expected", allow=READ)
-@Spec(paginated=True)
+@Spec(returns="[{name: str, role: str}]", paginated=True)
 async def list_pending(call: Call) -> StreamResponse:
     """List pending members, who join at their first sign-in."""
     with call.hub.store.view() as view:
@@ -54,37 +51,44 @@ async def list_pending(call: Call) -> StreamResponse:
 
 
 @routes.post(MEMBERS, allow=WRITE)
-@Spec(body={"name": str, "role": str | None}, status=201)
-async def add(call: Call) -> StreamResponse:
+@Spec(returns=MEMBER, status=201)
+async def add(call: Call, *, name: str, role: str | None) -> object:
     """Add a member."""
     row = await call.hub.store.transact(
         organizations.add_member,
         operator_origin(call),
         call.path["organization"],
-        call.body.get("name"),
-        call.body.get("role"),
+        name,
+        role,
         call.now,
     )
-    return json_response(_shown(row), 201)
+    return _shown(row)
 
 
 @routes.post(MEMBERS + "/{who}", allow=WRITE)
-@Spec(body={"role": str})
-async def set_role(call: Call) -> StreamResponse:
+@Spec(returns=MEMBER)
+async def set_role(call: Call, *, role: str) -> object:
     """Change a role."""
     row = await call.hub.store.transact(
         organizations.set_role,
         operator_origin(call),
         call.path["organization"],
         call.path["who"],
-        call.body.get("role"),
+        role,
         call.now,
     )
-    return json_response(_shown(row))
+    return _shown(row)
 
 
 @routes.delete(MEMBERS + "/{who}", allow=WRITE)
-async def remove(call: Call) -> StreamResponse:
+@Spec(
+    returns=(
+        """{username: str, not_removed: str|null, keys_left=remaining_keys: [str],
+    canceled_invitations: [str], canceled_approvals: [str]}""",
+        {"remaining_grants": [GRANT], "remaining_ownerships": [OWNERSHIP]},
+    )
+)
+async def remove(call: Call) -> object:
     """Remove a member; returns the offboarding report."""
     report = await call.hub.store.transact(
         organizations.remove_member,
@@ -93,14 +97,12 @@ async def remove(call: Call) -> StreamResponse:
         call.path["who"],
         call.now,
     )
-    return json_response(
-        {
-            "username": call.path["who"],
-            "not_removed": report.not_removed,
-            "keys_left": report.key_names,
-            "canceled_invitations": report.invitations,
-            "canceled_approvals": report.approvals,
-            "remaining_grants": [asdict(grant) for grant in report.remaining],
-            "remaining_ownerships": [asdict(each) for each in report.ownerships],
-        }
-    )
+    return {
+        "username": call.path["who"],
+        "not_removed": report.not_removed,
+        "keys_left": report.key_names,
+        "canceled_invitations": report.invitations,
+        "canceled_approvals": report.approvals,
+        "remaining_grants": [asdict(grant) for grant in report.remaining],
+        "remaining_ownerships": [asdict(each) for each in report.ownerships],
+    }

@@ -7,30 +7,23 @@ from collections import Counter
 
 from aiohttp.web import StreamResponse
 
-from hexhub.errors import (
-    BadUpstreamResponse,
-    HubError,
-    Invalid,
-    NotFound,
-    StateConflict,
-)
-from hexhub.http import blobs, parameters
+from hexhub.errors import BadUpstreamResponse, HubError, Invalid, NotFound, StateConflict
+from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_pipeline,
-)
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline
+from hexhub.sites.operator.specs import Query, Spec
 from hexhub.sites.shared import upstreams
 
 routes = Routes(operator_pipeline)
 
+CACHED_FILE = """{path: str, size: int, sha256: str, etag: str|null, upstream: str,
+    fetched_at: time, removed_at: time|null, checked_at: time, used_at: time}"""
+
+FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}
 """The query parameter that selects a named upstream."""
 
@@ -63,14 +56,15 @@ def _result(path: str, status: str, why: str = "") -> dict[str, object]:
 
 
 @routes.get("/mirror/kept", allow=READ)
-@Spec(query={"package": str | None, "after": str | None} | UPSTREAM, paginated=True)
-async def list_cached(call: Call) -> StreamResponse:
+@Spec(returns=[CACHED_FILE], query=UPSTREAM, paginated=True)
+async def list_cached(
+    call: Call, *, package: Query[str | None], after: Query[str | None]
+) -> StreamResponse:
     """Every cached file, or those of one package."""
     mirror = require_mirror(call)
-    name = call.query.get("package")
     with call.hub.store.view() as view:
-        rows = mirror.copies.scan(view, call.query.get("after", ""))
-        rows = (row for row in rows if name is None or _belongs_to_package(row, name))
+        rows = mirror.copies.scan(view, after or "")
+        rows = (row for row in rows if package is None or _belongs_to_package(row, package))
         return list_response(call, rows, lambda row: _row(mirror, row), key=lambda row: row.path)
 
 
@@ -81,10 +75,9 @@ def _belongs_to_package(row: CachedFile, name: str) -> bool:
 
 
 @routes.get("/mirror/bytes", allow=WRITE)
-@Spec(query={"path": str} | UPSTREAM, produces="application/octet-stream")
-async def read(call: Call) -> StreamResponse:
+@Spec(query=UPSTREAM, produces="application/octet-stream")
+async def read(call: Call, *, path: Query[str]) -> StreamResponse:
     """The bytes of a cached file."""
-    path = str(call.query.get("path"))
     await require_mirror(call).require_stored(_find_cached(call, path))
     row = _find_cached(call, path)
     try:
@@ -124,10 +117,10 @@ def _find_cached(call: Call, path: str) -> CachedFile:
 
 
 @routes.post("/mirror/verify", allow=READ)
-@Spec(query=UPSTREAM, body={"path": str})
-async def verify(call: Call) -> StreamResponse:
+@Spec(returns=FILE_RESULT, query=UPSTREAM)
+async def verify(call: Call, *, path: str) -> object:
     """Check the hash of one cached file, and the signature of a registry resource."""
-    mirror, path = require_mirror(call), str(call.body.get("path"))
+    mirror = require_mirror(call)
     await mirror.copies.wait_until_stored(path)
     row = _find_cached(call, path)
     try:
@@ -136,71 +129,73 @@ async def verify(call: Call) -> StreamResponse:
         async for piece in blob.chunks(0, blob.size):
             digest.update(piece)
         if digest.digest() != row.checksum:
-            return json_response(_result(row.path, "damaged", "checksum mismatch"))
+            return _result(row.path, "damaged", "checksum mismatch")
         await _verify_signature(mirror, row)
     except NotFound:
-        return json_response(_result(row.path, "damaged", "its file is missing"))
+        return _result(row.path, "damaged", "its file is missing")
     except HubError as error:
-        return json_response(_result(row.path, "damaged", str(error)))
-    return json_response(_result(row.path, "good"))
+        return _result(row.path, "damaged", str(error))
+    return _result(row.path, "good")
 
 
 @routes.post("/mirror/evict", allow=WRITE)
-@Spec(
-    query=UPSTREAM,
-    body={"path": str | None, "package": str | None, "quota": int | None, "dry_run": bool},
-    audit=True,
-)
-async def evict(call: Call) -> StreamResponse:
+@Spec(returns=[CACHED_FILE], query=UPSTREAM, audit=True)
+async def evict(
+    call: Call, *, path: str | None, package: str | None, quota: int | None, dry_run: bool
+) -> object:
     """Evict a path, a package or the files over a quota. `dry_run` only lists them."""
-    mirror, body = require_mirror(call), call.body
-    path, package, quota = body.get("path"), body.get("package"), body.get("quota")
-    if isinstance(path, str):
+    mirror = require_mirror(call)
+    if path is not None:
         is_evicted = mirror.copies.get(path) is None and mirror.has_facts(path)
         rows = [] if is_evicted else [_find_cached(call, path)]
-    elif isinstance(package, str):
+    elif package is not None:
         rows = [row for row in mirror.copies.all() if _belongs_to_package(row, package)]
         if not rows:
             raise NotFound(f"{package} has no cached files")
-    elif isinstance(quota, int) and quota >= 0:
+    elif quota is not None and quota >= 0:
         rows = await mirror.files_to_evict(quota)
     else:
         raise Invalid({"path": "specify a path, a package or a quota"})
     value = [_row(mirror, row) for row in rows]
-    if not parameters.dry_run(call):
-        if isinstance(path, str):
+    if not dry_run:
+        if path is not None:
             await mirror.evict_path(path)
         else:
             mirror.evict(rows)
         await mirror.copies.flush()
-    return json_response(value)
+    return value
 
 
 @routes.get("/mirror/rejected", allow=READ)
-async def list_rejected(call: Call) -> StreamResponse:
+@Spec(returns="[{upstream: str, path: str, reason: str, since: time, accepted_at: time|null}]")
+async def list_rejected(call: Call) -> object:
     """List the signed files of all upstreams that this node has rejected for ten minutes or more."""
     mirrors = [call.hub.mirror, *(each.mirror for each in call.hub.upstreams)]
-    return json_response(
-        [
-            {
-                "upstream": mirror.upstream.name,
-                "path": each.path,
-                "reason": each.reason,
-                "since": each.first_at,
-                "accepted_at": each.accepted_at,
-            }
-            for mirror in mirrors
-            if mirror is not None
-            for each in mirror.mirrored.rejections.lasting()
-        ]
-    )
+    return [
+        {
+            "upstream": mirror.upstream.name,
+            "path": each.path,
+            "reason": each.reason,
+            "since": each.first_at,
+            "accepted_at": each.accepted_at,
+        }
+        for mirror in mirrors
+        if mirror is not None
+        for each in mirror.mirrored.rejections.lasting()
+    ]
 
 
 @routes.get("/mirror/stats", allow=READ)
-@Spec(query=UPSTREAM)
-async def stats(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{kept=cached: {'*': {files: int, bytes: int}}, quota: int|null,
+    removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
+    upstream: {url: str, offline: bool, key_unknown: bool, circuit: str, last_error: str|null,
+    requests: {'*': int}, under_way=in_flight: int}}""",
+    query=UPSTREAM,
+)
+async def stats(call: Call) -> object:
     """Return the cache size, request counts and upstream status."""
-    return json_response(statistics(require_mirror(call)))
+    return statistics(require_mirror(call))
 
 
 def statistics(mirror: Mirror) -> dict[str, object]:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
-
-from aiohttp.web import StreamResponse
+from typing import Any
 
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.catalog import advisories, advisory_export
@@ -13,21 +11,15 @@ from hexhub.http.routes import Routes
 from hexhub.schema import Advisory
 from hexhub.sites.operator.advisories import read_advisories
 from hexhub.sites.operator.mirror import UPSTREAM, require_mirror
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
 
 @routes.get("/mirror/advisories", allow=READ)
-@Spec(query=UPSTREAM)
-async def export_advisories(call: Call) -> StreamResponse:
+@Spec(returns="{advisories: [object]}", query=UPSTREAM)
+async def export_advisories(call: Call) -> object:
     """Export the imported advisories about an upstream's packages, as OSV records."""
     mirror = require_mirror(call)
     upstream, rows = mirror.upstream.name, await table_scans.collect_rows(call.hub.store, Advisory)
@@ -38,17 +30,16 @@ async def export_advisories(call: Call) -> StreamResponse:
         names = {name for name in names if name in listed or mirror.copies.get(f"packages/{name}")}
         names -= mirror.names.withheld_among(names)
     records = await time_slices.gather(advisory_export.to_osv(row, upstream, names) for row in rows)
-    return json_response({"advisories": [each for each in records if each is not None]})
+    return {"advisories": [each for each in records if each is not None]}
 
 
 @routes.post("/mirror/advisories", allow=WRITE)
-@Spec(query=UPSTREAM, body={"advisories": list})
-async def import_advisories(call: Call) -> StreamResponse:
+@Spec(returns="{read: int, changed: [str]}", query=UPSTREAM)
+async def import_advisories(call: Call, *, advisories_: list[Any]) -> object:
     """Import exported advisories for an upstream. Entries of other repositories are retained."""
-    upstream, entries = require_mirror(call).upstream.name, await read_advisories(call)
-    records = cast("list[dict[str, Any]]", call.body["advisories"])  # validated above
-    partial = {each["id"] for each in records if advisory_export.is_partial(each)}
+    upstream, entries = require_mirror(call).upstream.name, await read_advisories(advisories_)
+    partial = {each["id"] for each in advisories_ if advisory_export.is_partial(each)}
     changed = await call.hub.store.transact(
         advisories.merge, operator_origin(call), upstream, entries, partial, call.now
     )
-    return json_response({"read": len(entries), "changed": changed})
+    return {"read": len(entries), "changed": changed}

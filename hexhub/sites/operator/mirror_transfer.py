@@ -10,16 +10,10 @@ import msgspec
 from aiohttp.web import StreamResponse
 
 from cluster import ClusterError, View
-from hexhub.errors import (
-    BadUpstreamResponse,
-    Invalid,
-    Malformed,
-    NotFound,
-    TooLarge,
-)
+from hexhub.errors import BadUpstreamResponse, Invalid, Malformed, NotFound, TooLarge
 from hexhub.formats import resource_path
 from hexhub.formats.version import Version
-from hexhub.http import bodies, parameters
+from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror import cache_export, prefetch
@@ -27,91 +21,88 @@ from hexhub.mirror.file_result import FileResult
 from hexhub.mirror.upstream import Fetched
 from hexhub.mirror.verification import RolledBack
 from hexhub.schema import ReleaseFacts, UpstreamRemoval
-from hexhub.sites.operator.mirror import UPSTREAM, require_mirror
+from hexhub.sites.operator.mirror import FILE_RESULT, UPSTREAM, require_mirror
 from hexhub.sites.operator.paging import table_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_pipeline,
-    require_unrevoked,
-)
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline, require_unrevoked
+from hexhub.sites.operator.specs import Query, Spec
 
 routes = Routes(operator_pipeline)
+
 
 FACTS_MAX = 100
 
 
 @routes.post("/mirror/fetch", allow=WRITE)
-@Spec(query=UPSTREAM, body={"name": str, "version": str, "checksum": str | None, "docs": bool})
-async def fetch(call: Call) -> StreamResponse:
+@Spec(returns=[FILE_RESULT], query=UPSTREAM)
+async def fetch(call: Call, *, name: str, version: str, checksum: str | None, docs: bool) -> object:
     """Prefetch a release's registry entry, tarball and optional docs, with a result for each."""
-    mirror, (name, version) = require_mirror(call), _release(call)
-    checksum, docs = str(call.body.get("checksum") or ""), parameters.flag(call, "docs")
+    mirror = require_mirror(call)
+    _check_version(version)
     results = await prefetch.fetch_release(mirror, name, version, checksum or None, docs=docs)
-    return json_response([asdict(each) for each in results])
+    return [asdict(each) for each in results]
 
 
 @routes.post("/mirror/lists", allow=WRITE)
-@Spec(query=UPSTREAM)
-async def fetch_lists(call: Call) -> StreamResponse:
+@Spec(returns=[FILE_RESULT], query=UPSTREAM)
+async def fetch_lists(call: Call) -> object:
     """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
     results = await prefetch.fetch_lists(require_mirror(call))
-    return json_response([asdict(each) for each in results])
+    return [asdict(each) for each in results]
 
 
 @routes.post("/mirror/resolve", allow=WRITE)
-@Spec(query=UPSTREAM, body={"name": str, "requirement": str | None})
-async def resolve(call: Call) -> StreamResponse:
+@Spec(returns="[{name: str, version: str}]", query=UPSTREAM)
+async def resolve(call: Call, *, name: str, requirement: str | None) -> object:
     """Select the highest compatible versions of a package and its dependencies."""
-    name, requirement = str(call.body.get("name")), str(call.body.get("requirement") or "")
     try:
         found = await prefetch.resolve(require_mirror(call), name, requirement or None)
     except Malformed as error:
         raise Invalid({"requirement": str(error)}) from None
-    return json_response([{"name": name, "version": version} for name, version in found.items()])
+    return [{"name": name, "version": version} for name, version in found.items()]
 
 
 @routes.post("/mirror/refresh", allow=WRITE)
-@Spec(query=UPSTREAM, body={"path": str})
-async def refresh(call: Call) -> StreamResponse:
+@Spec(returns=FILE_RESULT, query=UPSTREAM)
+async def refresh(call: Call, *, path: str) -> object:
     """Revalidate a cached file with the upstream, and report whether it is current.
 
     An evicted registry entry is fetched again if its package has cached tarballs.
     """
-    mirror, path = require_mirror(call), str(call.body.get("path"))
+    mirror = require_mirror(call)
     entry = resource_path.parse(path) if path.startswith("packages/") else None
     if mirror.copies.get(path) is None and not (entry and mirror.copies.tarballs(entry.name)):
-        return json_response(asdict(FileResult(path, "obsolete", "it is no longer cached")))
-    return json_response(asdict(await cache_export.refresh(mirror, path)))
+        return asdict(FileResult(path, "obsolete", "it is no longer cached"))
+    return asdict(await cache_export.refresh(mirror, path))
 
 
 @routes.post("/mirror/bring", allow=WRITE)
-@Spec(
-    query={"path": str, "at": str, "since": str | None, "etag": str | None, "superseded": bool}
-    | UPSTREAM,
-    upload=True,
-    audit=True,
-)
-async def import_file(call: Call) -> StreamResponse:
+@Spec(returns=FILE_RESULT, query=UPSTREAM, upload=True, audit=True)
+async def import_file(
+    call: Call,
+    *,
+    path: Query[str],
+    at: Query[str],
+    since: Query[str | None],
+    etag: Query[str | None],
+    superseded: Query[bool],
+) -> object:
     """Import a file into the cache, verifying it like an upstream download.
 
     `superseded` states that the hub has a newer copy of the list with this file's checksum, so a
     mismatch is expected. `since` is when the exporting hub downloaded the file.
     """
-    mirror, path = require_mirror(call), str(call.query.get("path"))
-    at, resource = parse_time(call.query.get("at")), resource_path.parse(path)
-    since = parse_time(call.query["since"]) if "since" in call.query else None
+    mirror = require_mirror(call)
+    fetched_at, resource = parse_time(at), resource_path.parse(path)
+    since_time = None if since is None else parse_time(since)
     if resource is not None and resource.name and mirror.names.withheld_among([resource.name]):
         why = "its name is hosted or reserved on this hub"
-        return json_response(asdict(FileResult(path, "skipped", why)))
+        return asdict(FileResult(path, "skipped", why))
     try:
         size_max = (await mirror.cache_policy(path)).size_max
         async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:
             require_unrevoked(call)
-            fetched = Fetched.large(spooled, call.query.get("etag"))
-            result = await mirror.imports.add_file(path, fetched, at, since)
+            fetched = Fetched.large(spooled, etag)
+            result = await mirror.imports.add_file(path, fetched, fetched_at, since_time)
     except TooLarge:
         raise Invalid({"path": f"{path} has more than {size_max} bytes"}) from None
     except RolledBack as error:
@@ -120,15 +111,19 @@ async def import_file(call: Call) -> StreamResponse:
             f"{'' if mirror.is_public else f' --upstream {mirror.upstream.name}'}` and import again"
         ) from None
     except (NotFound, BadUpstreamResponse):
-        if not parameters.flag(call, "superseded"):
+        if not superseded:
             raise
         result = FileResult(path, "superseded", "it does not match this hub's newer checksums")
     await mirror.facts.flush()
-    return json_response(asdict(result))
+    return asdict(result)
 
 
 @routes.get("/mirror/removed", allow=READ)
-@Spec(query={"after": str | None} | UPSTREAM, paginated=True)
+@Spec(
+    returns="[{name: str, version: str, at: time}]",
+    query={"after": str | None} | UPSTREAM,
+    paginated=True,
+)
 async def list_removals(call: Call) -> StreamResponse:
     """List the releases that the upstream removed, and when that was last confirmed."""
     return await table_response(
@@ -140,22 +135,28 @@ async def list_removals(call: Call) -> StreamResponse:
 
 
 @routes.post("/mirror/removed", allow=WRITE)
-@Spec(query=UPSTREAM, body={"name": str, "version": str, "at": str}, audit=True)
-async def import_removal(call: Call) -> StreamResponse:
+@Spec(returns=FILE_RESULT, query=UPSTREAM, audit=True)
+async def import_removal(call: Call, *, name: str, version: str, at: str) -> object:
     """Import a removal. A registry entry that was validated later takes precedence."""
-    mirror, (name, version) = require_mirror(call), _release(call)
-    path, at = f"tarballs/{name}-{version}.tar", parse_time(call.body.get("at"))
+    mirror = require_mirror(call)
+    _check_version(version)
+    path, removed_at = f"tarballs/{name}-{version}.tar", parse_time(at)
     resource = resource_path.parse(path)
     if resource is None or resource.name != name:
         raise Invalid({"name": "is not a package name"})
-    if not await mirror.imports.add_removal(name, version, at):
-        return json_response(asdict(FileResult(path, "superseded", "it is listed again")))
+    if not await mirror.imports.add_removal(name, version, removed_at):
+        return asdict(FileResult(path, "superseded", "it is listed again"))
     await mirror.facts.flush()
-    return json_response(asdict(FileResult(path, "removed", "the upstream removed it")))
+    return asdict(FileResult(path, "removed", "the upstream removed it"))
 
 
 @routes.get("/mirror/facts", allow=READ)
-@Spec(query={"after": str | None} | UPSTREAM, paginated=True)
+@Spec(
+    returns="""[{package: str, version: str, entry_at: time|null, flags: [object],
+    listing: object|null}]""",
+    query={"after": str | None} | UPSTREAM,
+    paginated=True,
+)
 async def list_facts(call: Call) -> StreamResponse:
     """List the advisories, security retirements and list entries recorded for upstream releases."""
     mirror = require_mirror(call)
@@ -170,15 +171,15 @@ async def list_facts(call: Call) -> StreamResponse:
 
 
 @routes.post("/mirror/facts", allow=WRITE)
-@Spec(query=UPSTREAM, body={"facts": list[dict[str, object]]}, audit=True)
-async def import_facts(call: Call) -> StreamResponse:
+@Spec(returns="{imported: int}", query=UPSTREAM, audit=True)
+async def import_facts(call: Call, *, facts: list[dict[str, object]]) -> object:
     """Merge the records that another hub listed. They cannot lift a flag of a signed entry."""
-    mirror, given = require_mirror(call), call.body.get("facts")
-    if not isinstance(given, list) or len(given) > FACTS_MAX:
+    mirror = require_mirror(call)
+    if len(facts) > FACTS_MAX:
         raise Invalid({"facts": f"must be a list of at most {FACTS_MAX} records"})
-    mirror.imports.add_facts([_parse_facts(each) for each in given])
+    mirror.imports.add_facts([_parse_facts(each) for each in facts])
     await mirror.facts.flush()
-    return json_response({"imported": len(given)})
+    return {"imported": len(facts)}
 
 
 def _parse_facts(given: object) -> ReleaseFacts:
@@ -200,15 +201,11 @@ def _parse_facts(given: object) -> ReleaseFacts:
     return facts
 
 
-def _release(call: Call) -> tuple[str, str]:
-    name, version = call.body.get("name"), call.body.get("version")
-    if not isinstance(name, str) or not isinstance(version, str):
-        raise Invalid({"name": "name and version are required"})
+def _check_version(version: str) -> None:
     try:
         Version.parse(version)
     except Malformed as error:
         raise Invalid({"version": str(error)}) from None
-    return name, version
 
 
 def parse_time(text: object) -> datetime:

@@ -11,17 +11,13 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, ReservedName
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import name_changes
 
 routes = Routes(operator_pipeline)
+
+ALLOWED_NAME = "{repository: str, name: str, wins: str, created_at: time}"
 
 
 def _allowed(row: AllowedName) -> dict[str, object]:
@@ -34,7 +30,7 @@ def _allowed(row: AllowedName) -> dict[str, object]:
 
 
 @routes.get("/names/allowed", allow=READ)
-@Spec(paginated=True)
+@Spec(returns=[ALLOWED_NAME], paginated=True)
 async def list_allowed(call: Call) -> StreamResponse:
     """Names that may be published here although the upstream has them."""
     with call.hub.store.view() as view:
@@ -42,18 +38,17 @@ async def list_allowed(call: Call) -> StreamResponse:
 
 
 @routes.post("/names/allowed", allow=WRITE)
-@Spec(body={"repository": str, "name": str, "wins": str | None}, status=201)
-async def allow(call: Call) -> StreamResponse:
+@Spec(returns=(ALLOWED_NAME, "{withholds: [str], overridden_by: [str]}"), status=201)
+async def allow(call: Call, *, repository: str, name: str, wins: str | None) -> object:
     """Allow a name that also exists upstream. `wins` selects the package to serve.
 
     Without `wins`, an organization's exception leaves public URLs as they are. `withholds` names
     the cached upstream package that is no longer served, at the latest once the name is published.
     """
-    hub, wins = call.hub, call.body.get("wins")
-    repository, name = str(call.body.get("repository")), str(call.body.get("name"))
+    hub = call.hub
     with hub.store.view() as view:
-        upstream_names.check_exception(view, repository, name, "own" if wins is None else str(wins))
-    wins = str(wins or await name_changes.default_winner(hub, repository, name))
+        upstream_names.check_exception(view, repository, name, "own" if wins is None else wins)
+    wins = wins or await name_changes.default_winner(hub, repository, name)
     effects = {
         "withholds": name_changes.withheld_by_exception(hub, repository, name, wins),
         "overridden_by": name_changes.overriding(hub, repository, name) if wins == "own" else [],
@@ -61,22 +56,23 @@ async def allow(call: Call) -> StreamResponse:
     row = await hub.store.transact(
         upstream_names.allow, operator_origin(call), repository, name, wins, call.now
     )
-    return json_response(_allowed(row) | effects, 201)
+    return _allowed(row) | effects
 
 
 @routes.delete("/names/allowed/{repository}/{name}", allow=WRITE)
-async def disallow(call: Call) -> StreamResponse:
+@Spec(returns="{repository: str, name: str, withholds: [str]}")
+async def disallow(call: Call) -> object:
     """Revoke the exception for a name that also exists upstream."""
     repository, name = call.path["repository"], call.path["name"]
     withholds = name_changes.withheld_by_removal(call.hub, repository, name)
     await call.hub.store.transact(
         upstream_names.disallow, operator_origin(call), repository, name, call.now
     )
-    return json_response({"repository": repository, "name": name, "withholds": withholds})
+    return {"repository": repository, "name": name, "withholds": withholds}
 
 
 @routes.get("/names/clashes", allow=READ)
-@Spec(paginated=True)
+@Spec(returns="[{repository: str, name: str, clash: str, state: str, source: str}]", paginated=True)
 async def clashes(call: Call) -> StreamResponse:
     """Hosted and former package names that exist at the upstream, or could not be checked yet."""
     with call.hub.store.view() as view:
@@ -89,14 +85,14 @@ async def clashes(call: Call) -> StreamResponse:
 
 
 @routes.get("/names/withheld", allow=READ)
-@Spec(paginated=True)
+@Spec(returns="[{name: str}]", paginated=True)
 async def list_withheld(call: Call) -> StreamResponse:
     """Cached upstream packages that a local package or a reservation withholds."""
     return list_response(call, [{"name": name} for name in await name_changes.withheld(call.hub)])
 
 
 @routes.get("/names/reserved", allow=READ)
-@Spec(paginated=True)
+@Spec(returns="[{pattern: str, created_at: time}]", paginated=True)
 async def list_reserved(call: Call) -> StreamResponse:
     """List the name patterns that are never fetched from the upstream."""
     with call.hub.store.view() as view:
@@ -110,18 +106,19 @@ async def list_reserved(call: Call) -> StreamResponse:
 
 
 @routes.post("/names/reserved", allow=WRITE)
-@Spec(body={"pattern": str}, status=201)
-async def reserve(call: Call) -> StreamResponse:
+@Spec(returns="{pattern: str, withholds: [str]}", status=201)
+async def reserve(call: Call, *, pattern: str) -> object:
     """Reserve names by a pattern."""
-    pattern = upstream_names.parse_pattern(call.body.get("pattern"))
+    pattern = upstream_names.parse_pattern(pattern)
     withholds = await name_changes.withheld_by_reservation(call.hub, pattern)
     await call.hub.store.transact(upstream_names.reserve, operator_origin(call), pattern, call.now)
-    return json_response({"pattern": pattern, "withholds": withholds}, 201)
+    return {"pattern": pattern, "withholds": withholds}
 
 
 @routes.delete("/names/reserved/{pattern}", allow=WRITE)
-async def release(call: Call) -> StreamResponse:
+@Spec(returns="{pattern: str}")
+async def release(call: Call) -> object:
     """Remove a reservation."""
     pattern = call.path["pattern"]
     await call.hub.store.transact(upstream_names.release, operator_origin(call), pattern, call.now)
-    return json_response({"pattern": pattern})
+    return {"pattern": pattern}

@@ -9,16 +9,12 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import KnownNetwork
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
+
+NETWORK = "{network: str, rule: str, reason: str, created_at: time}"
 
 
 def _shown(row: KnownNetwork) -> dict[str, object]:
@@ -31,7 +27,7 @@ def _shown(row: KnownNetwork) -> dict[str, object]:
 
 
 @routes.get("/networks", allow=READ)
-@Spec(paginated=True)
+@Spec(returns=[NETWORK], paginated=True)
 async def index(call: Call) -> StreamResponse:
     """Every network with a rule."""
     with call.hub.store.view() as view:
@@ -39,26 +35,18 @@ async def index(call: Call) -> StreamResponse:
 
 
 @routes.post("/networks", allow=WRITE)
-@Spec(body={"network": str, "rule": str, "reason": str | None}, status=201)
-async def put(call: Call) -> StreamResponse:
+@Spec(returns=NETWORK, status=201)
+async def put(call: Call, *, network: str, rule: str, reason: str | None) -> object:
     """Block a network, or exempt it from rate limits."""
-    body = call.body
     row = await call.hub.store.transact(
-        networks.put,
-        operator_origin(call),
-        body.get("network"),
-        body.get("rule"),
-        body.get("reason"),
-        call.now,
+        networks.put, operator_origin(call), network, rule, reason, call.now
     )
-    return json_response(_shown(row), 201)
+    return _shown(row)
 
 
 @routes.post("/networks/forget", allow=WRITE)
-@Spec(body={"network": str})
-async def forget(call: Call) -> StreamResponse:
+@Spec(returns="{network: str}")
+async def forget(call: Call, *, network: str) -> object:
     """Remove the rule for a network."""
-    await call.hub.store.transact(
-        networks.remove, operator_origin(call), call.body.get("network"), call.now
-    )
-    return json_response({"network": call.body.get("network")})
+    await call.hub.store.transact(networks.remove, operator_origin(call), network, call.now)
+    return {"network": network}

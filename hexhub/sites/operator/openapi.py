@@ -23,9 +23,9 @@ from hexhub.formats.admin_requests import (
 )
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Route
-from hexhub.sites.operator import paging, response_schemas
-from hexhub.sites.operator.pipeline import READ, WRITE, json_response, operator_pipeline
-from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, spec_of
+from hexhub.sites.operator import jobs, paging, shapes
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline
+from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, json_response, spec_of
 
 _PERMISSIONS = {READ: scopes.ADMIN_READ, WRITE: scopes.ADMIN}
 _ERROR = {
@@ -133,8 +133,7 @@ def _parameters(route: Route, spec: Spec) -> Iterator[dict[str, object]]:
 
 
 def _responses(route: Route, spec: Spec) -> dict[str, object]:
-    schemas = response_schemas.load()
-    media = {"schema": schemas[f"{route.method} {route.pattern}"]} if spec.produces == JSON else {}
+    media = {"schema": shapes.to_schema(spec.returns)} if spec.produces == JSON else {}
     success: dict[str, object] = {"description": "The result.", "content": {spec.produces: media}}
     if spec.paginated:
         link = {
@@ -146,6 +145,6 @@ def _responses(route: Route, spec: Spec) -> dict[str, object]:
     if behavior_of(route.method, route.pattern).job:
         responses["202"] = {
             "description": "The request runs as a job. Poll its `Location`.",
-            "content": {JSON: {"schema": schemas["GET /jobs/{id}"]}},
+            "content": {JSON: {"schema": shapes.to_schema(jobs.JOB)}},
         }
     return responses | {"default": {"$ref": "#/components/responses/Error"}}

@@ -13,7 +13,8 @@ from cluster import Record, View
 from hexhub.derived import table_scans, time_slices
 from hexhub.errors import BadRequest
 from hexhub.http.call import Call
-from hexhub.sites.operator.pipeline import is_remote, json_response
+from hexhub.sites.operator.pipeline import is_remote
+from hexhub.sites.operator.specs import json_response
 
 T = TypeVar("T")
 R = TypeVar("R", bound=Record)

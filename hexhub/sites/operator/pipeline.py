@@ -9,8 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-import msgspec
-from aiohttp.web import Response, StreamResponse
+from aiohttp.web import StreamResponse
 
 from cluster import ClusterError
 from hexhub.domain.accounts import continued_access, permissions
@@ -20,7 +19,6 @@ from hexhub.formats.admin_requests import Scope, behavior_of
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Handler
-from hexhub.sites.operator import standard_names
 from hexhub.sites.operator.error_details import explain_error
 from hexhub.sites.operator.specs import check_parameters
 
@@ -65,19 +63,10 @@ async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
             if call.hub.node.replica and _changes_tables(call):
                 # A transaction that finds nothing to change is not validated against the log.
                 await call.hub.store.barrier()
-        return await _add_standard_names(call, await handler(call))
+        return await handler(call)
     except (HubError, ClusterError) as error:
         detailed = explain_error(call, error) if isinstance(error, HubError) else error
         return responses.error_object(call, detailed, "json")
-
-
-async def _add_standard_names(call: Call, response: StreamResponse) -> StreamResponse:
-    route = f"{call.route.method} {call.route.pattern.removeprefix(ADMIN_API)}"
-    aliases = standard_names.ALIASES.get(route)
-    if aliases and response.status < 300 and isinstance(response, Response):
-        assert isinstance(response.body, bytes)
-        response.body = await standard_names.add_to_json(response.body, aliases)
-    return response
 
 
 def _changes_tables(call: Call) -> bool:
@@ -89,8 +78,3 @@ def _changes_tables(call: Call) -> bool:
         and not route.pattern.startswith("/mirror/")
         and behavior_of(route.method, route.pattern).scope is Scope.CLUSTER
     )
-
-
-def json_response(value: object, status: int = 200) -> Response:
-    """Build a JSON response."""
-    return Response(status=status, body=msgspec.json.encode(value), content_type="application/json")

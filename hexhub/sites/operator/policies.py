@@ -9,20 +9,16 @@ from hexhub.domain.rules import policies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
+POLICY = "{name: str, description: str|null, visibility: str, repositories: [object]}"
+
 
 @routes.get("/orgs/{organization}/policies", allow=READ)
-@Spec(paginated=True)
+@Spec(returns=[POLICY], paginated=True)
 async def index(call: Call) -> StreamResponse:
     """The policies of an organization."""
     with call.hub.store.view() as view:
@@ -32,6 +28,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.put("/orgs/{organization}/policies/{policy}", allow=WRITE)
 @Spec(
+    returns=POLICY,
     body={
         "description": str | None,
         "visibility": str | None,
@@ -39,7 +36,7 @@ async def index(call: Call) -> StreamResponse:
     },
     checks_unknown_fields=True,
 )
-async def put(call: Call) -> StreamResponse:
+async def put(call: Call) -> object:
     """Create or change a policy."""
     row = await call.hub.store.transact(
         policies.put,
@@ -49,11 +46,12 @@ async def put(call: Call) -> StreamResponse:
         dict(call.body),
         call.now,
     )
-    return json_response(policies.serialize(row))
+    return policies.serialize(row)
 
 
 @routes.delete("/orgs/{organization}/policies/{policy}", allow=WRITE)
-async def delete(call: Call) -> StreamResponse:
+@Spec(returns="{name: str}")
+async def delete(call: Call) -> object:
     """Delete a policy."""
     await call.hub.store.transact(
         policies.delete,
@@ -62,4 +60,4 @@ async def delete(call: Call) -> StreamResponse:
         call.path["policy"],
         call.now,
     )
-    return json_response({"name": call.path["policy"]})
+    return {"name": call.path["policy"]}

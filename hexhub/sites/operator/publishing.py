@@ -12,30 +12,29 @@ from hexhub.http.routes import Routes
 from hexhub.schema import Package, Release
 from hexhub.sites.operator.command_jobs import request_key
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.specs import Query, Spec
 from hexhub.sites.shared.publishing import approve_release, change_rules
 from hexhub.tasks.secret_scans import rescan_job
 
 routes = Routes(operator_pipeline)
 
+PUBLISHING = """{secret_scan~: str|null, approvals: int, secret_scan_ignore: [str],
+    require_ci_mapping: bool, lowering: object|null}"""
+
 
 @routes.get("/orgs/{organization}/publishing", allow=READ)
-async def show(call: Call) -> StreamResponse:
+@Spec(returns=PUBLISHING)
+async def show(call: Call) -> object:
     """Return an organization's publishing requirements."""
     with call.hub.store.view() as view:
         rules = publishing_rules.find(view, call.path["organization"])
-    return json_response(publishing_rules.serialize_with_votes(rules))
+    return publishing_rules.serialize_with_votes(rules)
 
 
 @routes.add("PATCH", "/orgs/{organization}/publishing", allow=WRITE)
 @Spec(
+    returns=PUBLISHING,
     body={
         "approvals": int | None,
         "secret_scan": str | None,
@@ -44,21 +43,23 @@ async def show(call: Call) -> StreamResponse:
     },
     checks_unknown_fields=True,
 )
-async def change(call: Call) -> StreamResponse:
+async def change(call: Call) -> object:
     """Update an organization's publishing requirements."""
-    return await _change(call, call.path["organization"], "")
+    return await change_rules(call, operator_origin(call), call.path["organization"], "")
 
 
 @routes.get("/repos/{repository}/packages/{name}/publishing", allow=READ)
-async def show_of_package(call: Call) -> StreamResponse:
+@Spec(returns=PUBLISHING)
+async def show_of_package(call: Call) -> object:
     """Return a package's own publishing requirements."""
     with call.hub.store.view() as view:
         rules = publishing_rules.get_rules(view, call.path["repository"], call.path["name"])
-    return json_response(publishing_rules.serialize_with_votes(rules))
+    return publishing_rules.serialize_with_votes(rules)
 
 
 @routes.add("PATCH", "/repos/{repository}/packages/{name}/publishing", allow=WRITE)
 @Spec(
+    returns=PUBLISHING,
     body={
         "approvals": int | None,
         "secret_scan_ignore": list[str] | None,
@@ -66,22 +67,23 @@ async def show_of_package(call: Call) -> StreamResponse:
     },
     checks_unknown_fields=True,
 )
-async def change_of_package(call: Call) -> StreamResponse:
+async def change_of_package(call: Call) -> object:
     """Update a package's publishing requirements."""
-    return await _change(call, call.path["repository"], call.path["name"])
-
-
-async def _change(call: Call, repository: str, package: str) -> StreamResponse:
-    return json_response(await change_rules(call, operator_origin(call), repository, package))
+    return await change_rules(
+        call, operator_origin(call), call.path["repository"], call.path["name"]
+    )
 
 
 @routes.get("/staged", allow=READ)
-@Spec(query={"repository": str | None}, paginated=True)
-async def list_staged(call: Call) -> StreamResponse:
+@Spec(
+    returns="""[{repository: str, package: str, version: str, publisher: str|null,
+    docs_only: bool, approvals: [str], needed: int, staged_at: time, html_url: str}]""",
+    paginated=True,
+)
+async def list_staged(call: Call, *, repository: Query[str | None]) -> StreamResponse:
     """List releases awaiting approval, optionally in one `repository`."""
-    wanted = call.query.get("repository")
     with call.hub.store.view() as view:
-        rows = [approvals.current(view, row) for row in approvals.list_stored(view, wanted)]
+        rows = [approvals.current(view, row) for row in approvals.list_stored(view, repository)]
     return list_response(
         call,
         [
@@ -102,27 +104,34 @@ async def list_staged(call: Call) -> StreamResponse:
 
 
 @routes.post("/staged/{repository}/{name}/{version}/{act}", allow=WRITE)
-@Spec(body={"reason": str | None, "checksum": str | None, "docs_checksum": str | None})
-async def decide(call: Call) -> StreamResponse:
+@Spec(
+    returns="{repository: str, package: str, version: str}",
+    body={"checksum": str | None, "docs_checksum": str | None},
+)
+async def decide(call: Call, *, reason: str | None) -> object:
     """Decide on a staged release as the operator. `act` is `approve` or `reject`."""
     path, store = call.path, call.hub.store
     where = (path["repository"], path["name"], path["version"])
     if path["act"] == "approve":
         await approve_release(call, operator_origin(call), path["repository"])
     elif path["act"] == "reject":
-        reason = call.body.get("reason")
         await store.transact(approvals.reject, operator_origin(call), *where, reason, call.now)
     else:
         raise NotFound
-    return json_response({"repository": where[0], "package": where[1], "version": where[2]})
+    return {"repository": where[0], "package": where[1], "version": where[2]}
 
 
 @routes.get("/secrets", allow=READ)
-@Spec(query={"repository": str | None}, paginated=True)
-async def list_findings(call: Call) -> StreamResponse:
+@Spec(
+    returns="""[{repository: str, package: str, version: str, state: str, reason: str|null,
+    findings: [{file: str, line: int|null, kind: str, key~: str}], ignore: [str], ignored: int,
+    scanned_at: time}]""",
+    paginated=True,
+)
+async def list_findings(call: Call, *, repository: Query[str | None]) -> StreamResponse:
     """List releases with secret scan findings or an incomplete scan."""
     with call.hub.store.view() as view:
-        found = list(secret_scans.flagged_scans(view, call.query.get("repository")))
+        found = list(secret_scans.flagged_scans(view, repository))
     return list_response(
         call,
         [
@@ -134,14 +143,14 @@ async def list_findings(call: Call) -> StreamResponse:
 
 
 @routes.post("/secrets/scan", allow=WRITE)
-@Spec(body={"repository": str | None, "package": str | None}, status=202)
-async def scan(call: Call) -> StreamResponse:
+@Spec(returns="{job: str}", status=202)
+async def scan(call: Call, *, repository: str | None, package: str | None) -> object:
     """Start a background secret scan of all releases, or those of one package."""
     hub = call.hub
-    repository, package = (_optional(call.body.get(name)) for name in ("repository", "package"))
+    repository, package = repository or None, package or None
     if repository is not None:
         with hub.store.view() as view:
-            if view.get(Package, str(repository), str(package)) is None:
+            if view.get(Package, repository, str(package)) is None:
                 raise NotFound(f"there is no package {repository}/{package}"[:300])
     about = f"{repository}/{package}" if repository is not None else "all releases"
     with hub.store.view() as view:
@@ -164,8 +173,4 @@ async def scan(call: Call) -> StreamResponse:
         unit="release",
         key=request_key(call),
     )
-    return json_response({"job": id}, 202)
-
-
-def _optional(value: object) -> str | None:
-    return str(value) if value else None
+    return {"job": id}

@@ -9,16 +9,13 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Quota
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
+
+QUOTA = """{repository: str, bytes: int|null, used_bytes: int, packages: int|null,
+    used_packages: int, updated_at: time}"""
 
 
 def _shown(quota: Quota) -> dict[str, object]:
@@ -33,7 +30,7 @@ def _shown(quota: Quota) -> dict[str, object]:
 
 
 @routes.get("/quotas", allow=READ)
-@Spec(paginated=True)
+@Spec(returns=[QUOTA], paginated=True)
 async def list_all(call: Call) -> StreamResponse:
     """Every repository that has a quota."""
     with call.hub.store.view() as view:
@@ -41,23 +38,19 @@ async def list_all(call: Call) -> StreamResponse:
 
 
 @routes.put("/quotas/{repository}", allow=WRITE)
-@Spec(body={"bytes": int | None, "packages": int | None})
-async def put(call: Call) -> StreamResponse:
+@Spec(returns=QUOTA)
+async def put(call: Call, *, bytes: int | None, packages: int | None) -> object:
     """Limit `bytes` and `packages` of a repository; null for no limit."""
     quota = await call.hub.store.transact_in_thread(
-        quotas.put,
-        operator_origin(call),
-        call.path["repository"],
-        call.body.get("bytes"),
-        call.body.get("packages"),
-        call.now,
+        quotas.put, operator_origin(call), call.path["repository"], bytes, packages, call.now
     )
-    return json_response(_shown(quota))
+    return _shown(quota)
 
 
 @routes.delete("/quotas/{repository}", allow=WRITE)
-async def remove(call: Call) -> StreamResponse:
+@Spec(returns="{repository: str}")
+async def remove(call: Call) -> object:
     """Remove the limits."""
     repository = call.path["repository"]
     await call.hub.store.transact(quotas.remove, operator_origin(call), repository, call.now)
-    return json_response({"repository": repository})
+    return {"repository": repository}

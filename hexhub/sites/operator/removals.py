@@ -16,34 +16,34 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package
 from hexhub.sites.operator.paging import list_response, table_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.specs import Query, Spec
 
 routes = Routes(operator_pipeline)
+
+SUMMARY = """{repository: str, name: str, versions: [str], owners: [str], downloads: int,
+    updated_at: time}"""
+EXTENT = """{packages: [str], members: [str], keys: int, policies: int,
+    left_without_owner: [str]}"""
 
 PACKAGE = "/repos/{repository}/packages/{name}"
 
 
 @routes.get("/packages", allow=READ)
-@Spec(query={"repository": str | None, "after": str | None}, paginated=True)
-async def list_packages(call: Call) -> StreamResponse:
+@Spec(returns=[SUMMARY], query={"after": str | None}, paginated=True)
+async def list_packages(call: Call, *, repository: Query[str | None]) -> StreamResponse:
     """Every package, or those of one `repository`, with versions, owners and downloads."""
-    store, wanted = call.hub.store, call.query.get("repository")
+    store = call.hub.store
     with store.view() as view:
-        if wanted not in (None, PUBLIC) and view.get(Organization, str(wanted)) is None:
-            raise NotFound(f"there is no repository {wanted}")
-    prefix = (wanted,) if wanted else ()
+        if repository not in (None, PUBLIC) and view.get(Organization, repository or "") is None:
+            raise NotFound(f"there is no repository {repository}")
+    prefix = (repository,) if repository else ()
     return await table_response(call, Package, lambda view, row: _shown(view, row, call), *prefix)
 
 
 @routes.get(PACKAGE, allow=READ)
-async def show_package(call: Call) -> StreamResponse:
+@Spec(returns=SUMMARY)
+async def show_package(call: Call) -> object:
     """A package with its versions, owners and downloads."""
 
     def read(view: View) -> dict[str, object]:
@@ -52,11 +52,11 @@ async def show_package(call: Call) -> StreamResponse:
             raise NotFound
         return _shown(view, package, call)
 
-    return json_response(await time_slices.read_one(call.hub.store, read))
+    return await time_slices.read_one(call.hub.store, read)
 
 
 @routes.get(f"{PACKAGE}/versions", allow=READ)
-@Spec(paginated=True)
+@Spec(returns="[str]", paginated=True)
 async def versions(call: Call) -> StreamResponse:
     """The published, staged and expired versions of a package, newest first."""
     key = call.path["repository"], call.path["name"]
@@ -84,50 +84,45 @@ def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
 
 
 @routes.post(f"{PACKAGE}/remove", allow=WRITE)
-@Spec(body={"reason": str})
-async def remove_package(call: Call) -> StreamResponse:
+@Spec(returns="{repository: str, name: str, erasure_problem~: str}")
+async def remove_package(call: Call, *, reason: str) -> object:
     """Remove a package."""
     repository, name = call.path["repository"], call.path["name"]
     await call.hub.jobs.operations.run(
-        removals.remove_package,
-        operator_origin(call),
-        repository,
-        name,
-        call.body.get("reason"),
-        call.now,
+        removals.remove_package, operator_origin(call), repository, name, reason, call.now
     )
-    return json_response({"repository": repository, "name": name} | _erasure(call))
+    return {"repository": repository, "name": name} | _erasure(call)
 
 
 @routes.delete(f"{PACKAGE}/owners/{{who}}", allow=WRITE)
-async def remove_owner(call: Call) -> StreamResponse:
+@Spec(returns="{repository: str, name: str, username: str}")
+async def remove_owner(call: Call) -> object:
     """Remove an owner of a package."""
     repository, name, who = call.path["repository"], call.path["name"], call.path["who"]
     await call.hub.store.transact(
         owners.remove, operator_origin(call), repository, name, who, call.now
     )
-    return json_response({"repository": repository, "name": name, "username": who})
+    return {"repository": repository, "name": name, "username": who}
 
 
 @routes.post(f"{PACKAGE}/move", allow=WRITE)
-@Spec(body={"to": str})
-async def move(call: Call) -> StreamResponse:
+@Spec(returns="{repository: str, name: str, owners: [str], publishers: [str], dropped: [str]}")
+async def move(call: Call, *, to: str) -> object:
     """Move a package to another repository."""
-    target = str(call.body.get("to"))
     moved = await call.hub.jobs.operations.run(
         package_moves.move,
         operator_origin(call),
         call.path["repository"],
         call.path["name"],
-        target,
+        to,
         call.now,
     )
-    return json_response({"repository": target, "name": call.path["name"]} | moved)
+    return {"repository": to, "name": call.path["name"]} | moved
 
 
 @routes.post(f"{PACKAGE}/releases/{{version}}/remove", allow=WRITE)
-@Spec(body={"reason": str})
-async def remove_release(call: Call) -> StreamResponse:
+@Spec(returns="{repository: str, name: str, erasure_problem~: str, version: str}")
+async def remove_release(call: Call, *, reason: str) -> object:
     """Remove a release."""
     path = call.path
     await call.hub.jobs.operations.run(
@@ -136,10 +131,10 @@ async def remove_release(call: Call) -> StreamResponse:
         path["repository"],
         path["name"],
         path["version"],
-        call.body.get("reason"),
+        reason,
         call.now,
     )
-    return json_response(dict(path) | _erasure(call))
+    return dict(path) | _erasure(call)
 
 
 def _erasure(call: Call) -> dict[str, str]:
@@ -149,9 +144,10 @@ def _erasure(call: Call) -> dict[str, str]:
 
 
 @routes.get("/orgs/{organization}/extent", allow=READ)
-async def preview_organization_removal(call: Call) -> StreamResponse:
+@Spec(returns=EXTENT)
+async def preview_organization_removal(call: Call) -> object:
     """What would be removed with an organization."""
-    return json_response(await _preview(call))
+    return await _preview(call)
 
 
 async def _preview(call: Call) -> dict[str, object]:
@@ -162,15 +158,15 @@ async def _preview(call: Call) -> dict[str, object]:
 
 
 @routes.post("/orgs/{organization}/remove", allow=WRITE)
-@Spec(body={"reason": str})
-async def remove_organization(call: Call) -> StreamResponse:
+@Spec(returns=EXTENT)
+async def remove_organization(call: Call, *, reason: str) -> object:
     """Remove an organization with its packages, members and keys."""
     removed = await _preview(call)
     await call.hub.jobs.operations.run(
         organization_removal.remove,
         operator_origin(call),
         call.path["organization"],
-        call.body.get("reason"),
+        reason,
         call.now,
     )
-    return json_response(removed)
+    return removed

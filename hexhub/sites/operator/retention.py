@@ -11,18 +11,15 @@ from hexhub.domain.lifecycle import retention
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ExpiredRelease, Retention
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.specs import Spec, json_response
 from hexhub.sites.shared.retention import put_policy
 from hexhub.tasks import retention as retention_task
 
 routes = Routes(operator_pipeline)
+
+RETENTION = "{keep: int, keep_days: int, only: str}"
+EFFECTIVE = "{rules: object|null, origin: str|null, summary: str}"
 
 
 def _place(call: Call) -> tuple[str, str]:
@@ -31,6 +28,12 @@ def _place(call: Call) -> tuple[str, str]:
 
 
 @routes.get("/retention", allow=READ)
+@Spec(
+    returns=(
+        "{restorable: [{repository: str, package: str, version: str, until: time}]}",
+        {"rules": [(RETENTION, "{repository: str, package: str|null, ran_at: time|null}")]},
+    )
+)
 async def index(call: Call) -> StreamResponse:
     """List every policy and every restorable release."""
     return await table_scans.read_in_thread(call.hub.store, _index)
@@ -58,8 +61,11 @@ def _index(view: View) -> StreamResponse:
 
 
 @routes.get("/retention/{repository}", allow=READ)
-@Spec(query={"package": str | None})
-async def show(call: Call) -> StreamResponse:
+@Spec(
+    returns={"effective": EFFECTIVE, "going=expiring": "{'*': [str]}"},
+    query={"package": str | None},
+)
+async def show(call: Call) -> object:
     """Return the effective policy and the versions that it would delete now."""
     store, (repository, package) = call.hub.store, _place(call)
     with store.view() as view:
@@ -71,50 +77,52 @@ async def show(call: Call) -> StreamResponse:
         going = await retention_task.preview(
             store, msgspec.structs.replace(row, package=package), call.now
         )
-    return json_response({"effective": effective, "going": going})
+    return {"effective": effective, "going": going}
 
 
 @routes.put("/retention/{repository}", allow=WRITE)
 @Spec(
+    returns={"rules": RETENTION, "going=expiring": "{'*': [str]}"},
     body={"keep": int | None, "keep_days": int | None, "only": str | None, "dry_run": bool},
     query={"package": str | None},
     checks_unknown_fields=True,
 )
-async def put(call: Call) -> StreamResponse:
+async def put(call: Call) -> object:
     """Set the policy, or with `dry_run` only preview it."""
-    return json_response(await put_policy(call, operator_origin(call), *_place(call)))
+    return await put_policy(call, operator_origin(call), *_place(call))
 
 
 @routes.delete("/retention/{repository}", allow=WRITE)
-@Spec(query={"package": str | None})
-async def remove(call: Call) -> StreamResponse:
+@Spec(
+    returns={"repository": "str", "package": "str|null", "effective": EFFECTIVE},
+    query={"package": str | None},
+)
+async def remove(call: Call) -> object:
     """Remove the policy, and return the one that applies instead."""
     where = _place(call)
     await call.hub.store.transact(retention.remove, operator_origin(call), *where, call.now)
     with call.hub.store.view() as view:
         effective = retention.describe(view, *where)
-    return json_response(
-        {"repository": where[0], "package": where[1] or None, "effective": effective}
-    )
+    return {"repository": where[0], "package": where[1] or None, "effective": effective}
 
 
 @routes.post("/retention/{repository}/run", allow=WRITE)
-@Spec(query={"package": str | None}, audit=True)
-async def run(call: Call) -> StreamResponse:
+@Spec(returns="{gone=deleted: {'*': [str]}}", query={"package": str | None}, audit=True)
+async def run(call: Call) -> object:
     """Run a retention policy now, and report the releases that it expired."""
     store, where = call.hub.store, _place(call)
     with store.view() as view:
         row = retention.find(view, *where)
     operations = call.hub.jobs.operations
     expired = await retention_task.apply(operations, row, call.now, operator_origin(call))
-    return json_response({"gone": expired})
+    return {"gone": expired}
 
 
 @routes.post("/retention/{repository}/restore", allow=WRITE)
-@Spec(body={"version": str}, query={"package": str})
-async def restore(call: Call) -> StreamResponse:
+@Spec(returns="{repository: str, package: str, version: str}", query={"package": str})
+async def restore(call: Call, *, version: str) -> object:
     """Restore a release that a retention policy deleted."""
-    where, version = _place(call), str(call.body.get("version"))
+    where = _place(call)
     await call.hub.store.transact(
         retention.restore,
         operator_origin(call),
@@ -123,4 +131,4 @@ async def restore(call: Call) -> StreamResponse:
         call.hub.admission_settings,
         call.now,
     )
-    return json_response({"repository": where[0], "package": where[1], "version": version})
+    return {"repository": where[0], "package": where[1], "version": version}

@@ -2,23 +2,14 @@
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
-
 from hexhub.backup.ownership import DESTINATION, describe_problem
 from hexhub.backup.schedule import IncompleteBackup, require_schedule
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.operations import backups
 from hexhub.errors import MemberTooOld, Unavailable
-from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import takeovers
 from hexhub.storage.ownership import require_claimable
@@ -27,8 +18,12 @@ routes = Routes(operator_pipeline)
 
 
 @routes.get("/backups", allow=READ)
-@Spec()
-async def list_backups(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{location: str, node: str, interval_seconds: int, backups: [{name: str,
+    created_at: time, complete: bool, bytes: int|null}], problem: str|null,
+    latest_result: object|null}"""
+)
+async def list_backups(call: Call) -> object:
     """List the scheduled backups, newest first, with the latest result on any node."""
     hub, schedule = call.hub, require_schedule(call.hub.backups)
     try:
@@ -46,24 +41,25 @@ async def list_backups(call: Call) -> StreamResponse:
                 cluster_version.require(view, "0.3.0", "scheduled backups to S3")
             except MemberTooOld as error:
                 problem = str(error)
-    return json_response(
-        {
-            "location": schedule.location,
-            "node": hub.node.settings.name,
-            "interval_seconds": int(schedule.every.total_seconds()),
-            "backups": [entry.as_json() for entry in reversed(entries)],
-            "problem": problem,
-            "latest_result": latest,
-        }
-    )
+    return {
+        "location": schedule.location,
+        "node": hub.node.settings.name,
+        "interval_seconds": int(schedule.every.total_seconds()),
+        "backups": [entry.as_json() for entry in reversed(entries)],
+        "problem": problem,
+        "latest_result": latest,
+    }
 
 
 @routes.post("/backups", allow=WRITE)
-@Spec(body={"rescan": bool})
-async def run_backup(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{location: str, node: str, name: str, complete: bool, bytes: int|null,
+    warning: str|null}"""
+)
+async def run_backup(call: Call, *, rescan: bool) -> object:
     """Create a backup at the configured destination now. `rescan` lists the bucket again."""
     hub, schedule = call.hub, require_schedule(call.hub.backups)
-    node, rescan = hub.node.settings.name, parameters.flag(call, "rescan")
+    node = hub.node.settings.name
     details = {"about": node, "node": node}
     await hub.store.transact(
         audit.record, operator_origin(call), "backup.create", details, call.now
@@ -78,19 +74,22 @@ async def run_backup(call: Call) -> StreamResponse:
     else:
         result |= {"name": outcome.file, "complete": True}
         result |= {"bytes": outcome.size, "warning": outcome.warning}
-    return json_response(result)
+    return result
 
 
 @routes.post("/backups/claim", allow=WRITE)
-@Spec(body={"dry_run": bool, "force": bool})
-async def claim_backups(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{location: str, cluster: str, claimed: bool, displaced: [object], ownership: str,
+    needs_restore: bool}"""
+)
+async def claim_backups(call: Call, *, dry_run: bool, force: bool) -> object:
     """Make this cluster the owner of its backup destination, and report the displaced clusters.
 
     A hub without releases needs `force` to claim existing backups.
     """
     hub, schedule = call.hub, require_schedule(call.hub.backups)
-    dry_run, source = parameters.dry_run(call), hub.backup_source()
-    force, cluster = parameters.flag(call, "force"), hub.node.status().cluster
+    source = hub.backup_source()
+    cluster = hub.node.status().cluster
     await hub.store.barrier()  # a partitioned node may have been removed from its cluster
     if not hub.node.superseded:
         schedule.ownership(source).require_member()
@@ -106,13 +105,11 @@ async def claim_backups(call: Call) -> StreamResponse:
             await schedule.claim(source, force=force)
     except OSError as error:
         raise Unavailable(f"cannot access {schedule.location}: {error.strerror}") from None
-    return json_response(
-        {
-            "location": schedule.location,
-            "cluster": cluster,
-            "claimed": not dry_run,
-            "displaced": displaced,
-            "ownership": before.state,
-            "needs_restore": before.needs_restore,
-        }
-    )
+    return {
+        "location": schedule.location,
+        "cluster": cluster,
+        "claimed": not dry_run,
+        "displaced": displaced,
+        "ownership": before.state,
+        "needs_restore": before.needs_restore,
+    }

@@ -4,28 +4,22 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from aiohttp.web import StreamResponse
-
 from hexhub.errors import BadRequest, CannotStart, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import (
-    WRITE,
-    json_response,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import WRITE, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
 
 @routes.post("/config/reload", allow=WRITE)
-@Spec(audit=True)
-async def reload(call: Call) -> StreamResponse:
+@Spec(returns="{changed: [str], needs_restart: [str]}", audit=True)
+async def reload(call: Call) -> object:
     """Apply reloadable settings. `needs_restart` lists the other changed settings."""
     if call.hub.reload is None:
         raise NotFound("this node does not support reloading settings")
     try:
-        return json_response(asdict(await call.hub.reload()))
+        return asdict(await call.hub.reload())
     except CannotStart as error:
         raise BadRequest(str(error)) from None

@@ -6,21 +6,13 @@ import asyncio
 import secrets
 from typing import TYPE_CHECKING
 
-from aiohttp.web import StreamResponse
-
 from hexhub.domain.operations import signing_keys
 from hexhub.errors import Invalid, Malformed
 from hexhub.formats import signing_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 
 if TYPE_CHECKING:
@@ -28,35 +20,34 @@ if TYPE_CHECKING:
 
 routes = Routes(operator_pipeline)
 
+SIGNING_KEY = "{fingerprint: str, pem: str, activated_at: time|null, retired_at: time|null}"
+
 
 @routes.get("/signing-keys", allow=READ)
-async def list_signing_keys(call: Call) -> StreamResponse:
+@Spec(returns={"url": "str", "keys": [SIGNING_KEY]})
+async def list_signing_keys(call: Call) -> object:
     """List the current public key and then the retired ones, newest first."""
-    return json_response(_describe(call.hub))
+    return _describe(call.hub)
 
 
 @routes.post("/signing-keys/rotate", allow=WRITE)
-@Spec(body={"replaces": str, "private_key": str | None})
-async def rotate_signing_key(call: Call) -> StreamResponse:
+@Spec(returns={"url": "str", "keys": [SIGNING_KEY], "unreachable": "[str]"})
+async def rotate_signing_key(call: Call, *, replaces: str, private_key: str | None) -> object:
     """Replace the key whose fingerprint is `replaces` with `private_key` or a generated key."""
-    hub, replaces = call.hub, call.body.get("replaces")
-    if not isinstance(replaces, str):
-        raise Invalid({"replaces": "must be the fingerprint of the current signing key"})
-    new = await asyncio.to_thread(_new_key, call.body.get("private_key"))
+    hub = call.hub
+    new = await asyncio.to_thread(_new_key, private_key)
     nonce = secrets.token_bytes(12)
     await hub.store.transact(
         signing_keys.rotate, operator_origin(call), hub.keys.root, replaces, new, nonce, call.now
     )
     unreachable = [member.name for member in hub.node.status().members if not member.reachable]
     unreachable += [name for name in hub.node.expired_replicas() if name not in unreachable]
-    return json_response(_describe(hub) | {"unreachable": unreachable})
+    return _describe(hub) | {"unreachable": unreachable}
 
 
-def _new_key(pem: object) -> RSAPrivateKey:
+def _new_key(pem: str | None) -> RSAPrivateKey:
     if pem is None:
         return signing_key.generate()
-    if not isinstance(pem, str):
-        raise Invalid({"private_key": "must be a PEM string"})
     try:
         return signing_key.load_private_key(pem.encode())
     except Malformed as error:

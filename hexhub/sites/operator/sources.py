@@ -11,7 +11,7 @@ from hexhub.domain.operations import sources
 from hexhub.errors import Invalid, Malformed, NotFound, RefusedByRule, TooLarge
 from hexhub.formats import build_downloads, outbound_url
 from hexhub.formats.outbound_url import OutboundUrl
-from hexhub.http import blobs, bodies, parameters
+from hexhub.http import blobs, bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.file_result import FileResult
@@ -19,16 +19,16 @@ from hexhub.mirror.sources import git_program, prefetch
 from hexhub.mirror.sources.origin import SIZE_MAX
 from hexhub.mirror.sources.repositories import Snapshot
 from hexhub.schema import AllowedSource
+from hexhub.sites.operator.mirror import FILE_RESULT
 from hexhub.sites.operator.mirror_transfer import parse_time
 from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
-    json_response,
     operator_origin,
     operator_pipeline,
     require_unrevoked,
 )
-from hexhub.sites.operator.specs import BYTES, Spec
+from hexhub.sites.operator.specs import BYTES, Query, Spec
 from hexhub.sites.shared import source_content
 
 routes = Routes(operator_pipeline)
@@ -53,67 +53,68 @@ def _url(call: Call) -> OutboundUrl:
 
 
 @routes.get("/sources", allow=READ)
-async def list_sources(call: Call) -> StreamResponse:
+@Spec(returns="{sources: [{url: str, created_at: time}], git_installed: bool}")
+async def list_sources(call: Call) -> object:
     """List the allowed sources, and whether this node has the git program."""
     with call.hub.store.view() as view:
         rows = [_serialize(row) for row in view.scan(AllowedSource)]
-    return json_response({"sources": rows, "git_installed": git_program.is_installed()})
+    return {"sources": rows, "git_installed": git_program.is_installed()}
 
 
 @routes.post("/sources", allow=WRITE)
-@Spec(body={"url": str})
-async def allow(call: Call) -> StreamResponse:
+@Spec(returns="{url: str, created_at: time}")
+async def allow(call: Call, *, url: str) -> object:
     """Allow a URL prefix."""
-    row = await source_content.allow(call.hub, operator_origin(call), _text(call, "url"))
-    return json_response(_serialize(row))
+    row = await source_content.allow(call.hub, operator_origin(call), url)
+    return _serialize(row)
 
 
 @routes.post("/sources/remove", allow=WRITE)
-@Spec(body={"url": str})
-async def disallow(call: Call) -> StreamResponse:
+@Spec(returns="{url: str, created_at: time}")
+async def disallow(call: Call, *, url: str) -> object:
     """Remove an allowed source. Its content is retained, but no longer served."""
-    location = sources.parse(_text(call, "url")).location
+    location = sources.parse(url).location
     row = await call.hub.store.transact(sources.disallow, operator_origin(call), location, call.now)
-    return json_response(_serialize(row))
+    return _serialize(row)
 
 
 @routes.get("/sources/content", allow=READ)
-async def list_content(call: Call) -> StreamResponse:
+@Spec(
+    returns="""[{url: str, kind: str, size: int, allowed: bool, stored: bool, fetched_at: time,
+    sha256~: str, head~: str, shallow~: bool}]"""
+)
+async def list_content(call: Call) -> object:
     """List the stored Git repositories and files."""
-    found = await table_scans.read_in_thread(call.hub.store, source_content.list_content)
-    return json_response(found)
+    return await table_scans.read_in_thread(call.hub.store, source_content.list_content)
 
 
 @routes.post("/sources/evict", allow=WRITE)
-@Spec(body={"url": str})
-async def evict(call: Call) -> StreamResponse:
+@Spec(returns="{evicted: int}")
+async def evict(call: Call, *, url: str) -> object:
     """Delete the repositories, files and pins at or below a URL."""
-    count = await source_content.evict(call.hub, operator_origin(call), _text(call, "url"))
-    return json_response({"evicted": count})
+    count = await source_content.evict(call.hub, operator_origin(call), url)
+    return {"evicted": count}
 
 
 @routes.post("/sources/fetch", allow=WRITE)
 @Spec(
+    returns=[FILE_RESULT],
     body={
         "url": str | None,
         "commit": str | None,
         "directory": str | None,
-        "submodules": bool | None,
         "package": str | None,
         "tool": str | None,
         "version": str | None,
-        "platforms": list[str] | None,
-    }
+    },
 )
-async def fetch(call: Call) -> StreamResponse:
+async def fetch(call: Call, *, submodules: bool | None, platforms: list[str] | None) -> object:
     """Prefetch a Git commit, a release's NIFs, or a tool. Repeat while a result is `pending`.
 
     `package` is `NAME`, or `REPOSITORY:NAME` for a private or vendor package.
     """
-    hub, version, platforms = call.hub, _text(call, "version"), call.body.get("platforms") or []
-    if not isinstance(platforms, list) or any(
-        str(each) not in build_downloads.PLATFORMS for each in platforms
-    ):
+    hub, version, platforms = call.hub, _text(call, "version"), platforms or []
+    if any(each not in build_downloads.PLATFORMS for each in platforms):
         raise Invalid({"platforms": f"must be among {', '.join(build_downloads.PLATFORMS)}"})
     results: list[FileResult] = []
     if text := _text(call, "package"):
@@ -138,17 +139,17 @@ async def fetch(call: Call) -> StreamResponse:
             _text(call, "commit"),
             platforms,
             directory=_text(call, "directory"),
-            with_submodules=call.body.get("submodules") is True,
+            with_submodules=submodules is True,
         )
-    return json_response(results)
+    return results
 
 
 @routes.get("/sources/bytes", allow=WRITE)
-@Spec(query={"url": str, "kind": str}, produces=BYTES)
-async def read(call: Call) -> StreamResponse:
+@Spec(query={"url": str}, produces=BYTES)
+async def read(call: Call, *, kind: Query[str]) -> StreamResponse:
     """Return a stored file, or a stored repository as a Git bundle."""
     hub, url = call.hub, _url(call)
-    if _text(call, "kind") != "git":
+    if kind != "git":
         file = await hub.sources.files.get(url)
         return await blobs.serve(
             call.request, hub.storage, hub.files.small_blobs, file.checksum, {}
@@ -162,36 +163,30 @@ async def read(call: Call) -> StreamResponse:
 
 @routes.post("/sources/import", allow=WRITE)
 @Spec(
-    query={
-        "url": str,
-        "kind": str,
-        "at": str,
-        "sha256": str | None,
-        "head": str | None,
-        "shallow": bool,
-    },
+    returns=FILE_RESULT,
+    query={"url": str, "sha256": str | None, "head": str | None},
     upload=True,
     audit=True,
 )
-async def import_content(call: Call) -> StreamResponse:
+async def import_content(
+    call: Call, *, kind: Query[str], at: Query[str], shallow: Query[bool]
+) -> object:
     """Import a file or a Git bundle that another hub exported. Its source must be allowed."""
     hub, url, chunks = call.hub, _url(call), bodies.stream(call.request)
     with hub.store.view() as view:
         if sources.find(view, url) is None:
             # As a 403, this would end the import of the remaining files.
             raise Invalid({"url": str(sources.NotAllowed(url))})
-    if _text(call, "kind") != "git":
+    if kind != "git":
         try:
             checksum = bytes.fromhex(_text(call, "sha256"))
         except ValueError:
             raise Invalid({"sha256": "must be hexadecimal"}) from None
         before = hub.sources.files.cached(url)
         is_new = await hub.sources.files.add(url, chunks, exported=checksum) != before
-        return json_response(FileResult(url.url, "fetched" if is_new else "had"))
+        return FileResult(url.url, "fetched" if is_new else "had")
     repositories = hub.sources.repositories
-    snapshot = Snapshot(
-        url, _text(call, "head"), parse_time(call.query.get("at")), parameters.flag(call, "shallow")
-    )
+    snapshot = Snapshot(url, _text(call, "head"), parse_time(at), shallow)
     try:
         async with hub.files.spool.take(chunks, SIZE_MAX) as spooled:
             require_unrevoked(call)
@@ -200,4 +195,4 @@ async def import_content(call: Call) -> StreamResponse:
     except TooLarge:
         raise Invalid({"url": f"exceeds the limit of {SIZE_MAX >> 20} MiB"}) from None
     await repositories.note_spelling(row, url)
-    return json_response(FileResult(url.url, "had" if row == stored else "fetched"))
+    return FileResult(url.url, "had" if row == stored else "fetched")

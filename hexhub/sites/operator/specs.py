@@ -1,13 +1,24 @@
-"""Declares the parameters and response of an operator route, for validation and OpenAPI."""
+"""Declares an operator route's request and response, for both transports and for OpenAPI.
+
+The keyword-only parameters of a handler are the fields of its JSON body, or with `Query` its query
+parameters. A nullable parameter is optional, and so is a `bool`, which may be sent in either place.
+A trailing underscore, which avoids a keyword or a module's name, is not part of the field's name.
+
+Where and how long a route runs is in `formats/admin_requests.py`, because the CLI needs that
+before it sends a request, and must not import the server.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+import inspect
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field, replace
+from functools import cached_property, wraps
 from types import NoneType
-from typing import Any, get_args
+from typing import Annotated, Any, TypeVar, get_args, get_origin
 
 import msgspec
+from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.core import validation
 from hexhub.errors import Invalid
@@ -15,18 +26,25 @@ from hexhub.formats.spelling import suggestion
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
+from hexhub.sites.operator import shapes, standard_names
 
 JSON = "application/json"
 BYTES = "application/octet-stream"
 ECHOED_LENGTH_MAX = 255
 
+T = TypeVar("T")
+Query = Annotated[T, "query"]
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+
+@dataclass(frozen=True, kw_only=True)
 class Spec:
-    """A decorator for a handler. `body` and `query` map names to types that msgspec supports."""
+    """A decorator for a handler, which returns a JSON value or a complete response."""
 
+    returns: shapes.Shape = "any"
     body: Mapping[str, Any] = field(default_factory=dict)
+    """Further fields, which a shared function reads from the call, with their types."""
     query: Mapping[str, Any] = field(default_factory=dict)
+    """Like `body`."""
     checks_unknown_fields: bool = False
     """Whether the handler rejects unknown body fields itself."""
     status: int = 200
@@ -38,9 +56,44 @@ class Spec:
     audit: bool = False
     """Whether to record a remote request, because the handler writes no audit record itself."""
 
-    def __call__(self, handler: Handler) -> Handler:
-        _specs[handler] = self
-        return parameters.supports_dry_run(handler) if self.has_dry_run else handler
+    def __call__(self, function: Callable[..., Awaitable[object]]) -> Handler:
+        _, *declared = inspect.signature(function, eval_str=True).parameters.values()
+        body, query = dict(self.body), dict(self.query)
+        for each in declared:
+            is_query = get_origin(each.annotation) is Annotated
+            kind = get_args(each.annotation)[0] if is_query else each.annotation
+            (query if is_query else body)[each.name.removesuffix("_")] = kind
+        spec = replace(self, body=body, query=query)
+
+        @wraps(function)
+        async def handler(call: Call) -> StreamResponse:
+            arguments = {each.name: spec._argument(call, each) for each in declared}
+            return await spec._respond(await function(call, **arguments))
+
+        _specs[handler] = spec
+        return parameters.supports_dry_run(handler) if spec.has_dry_run else handler
+
+    def _argument(self, call: Call, parameter: inspect.Parameter) -> object:
+        """Return a value that `check_parameters` has accepted. Raises BadRequest for a flag."""
+        name = parameter.name.removesuffix("_")
+        if name == "dry_run":
+            return parameters.dry_run(call)
+        kinds, values = (self.query, call.query) if name in self.query else (self.body, call.body)
+        if kinds[name] is bool:
+            return parameters.flag(call, name, default=parameter.default is True)
+        return values.get(name)
+
+    async def _respond(self, result: object) -> StreamResponse:
+        if not isinstance(result, StreamResponse):
+            result = json_response(result, self.status)
+        if result.status < 300 and isinstance(result, Response) and self._aliases:
+            assert isinstance(result.body, bytes)
+            result.body = await standard_names.add_to_json(result.body, self._aliases)
+        return result
+
+    @cached_property
+    def _aliases(self) -> standard_names.Aliases:
+        return shapes.aliases_of(self.returns)
 
     @property
     def has_dry_run(self) -> bool:
@@ -54,6 +107,11 @@ _specs: dict[Handler, Spec] = {}
 def spec_of(handler: Handler) -> Spec:
     """Return a handler's declaration. A handler without one takes no parameters."""
     return _specs.get(handler) or Spec()
+
+
+def json_response(value: object, status: int = 200) -> Response:
+    """Build a JSON response."""
+    return Response(status=status, body=msgspec.json.encode(value), content_type=JSON)
 
 
 def is_required(kind: object) -> bool:

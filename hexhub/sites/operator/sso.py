@@ -8,23 +8,19 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain.sso import group_roles, providers
 from hexhub.errors import StateConflict
-from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupMapping
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import sso_status
 from hexhub.tasks.sso_group_roles import apply_move, apply_removal, apply_to_all, register_issuers
 
 routes = Routes(operator_pipeline)
+
+GROUP = """{group: str, right=permission: str, organization: str|null, role: str,
+    created_at: time}"""
 
 
 def _shown(row: GroupMapping) -> dict[str, object]:
@@ -38,34 +34,38 @@ def _shown(row: GroupMapping) -> dict[str, object]:
 
 
 @routes.get("/sso/status", allow=READ)
-async def status(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{unchecked_users: [{name: str, reason: str}], unmatched_scim_users: [{name: str,
+    reason: str}], detached_accounts: [{name: str, reason: str}],
+    restricted_accounts: [{name: str, reason: str}], earlier_issuers: [{name: str, reason: str}]}"""
+)
+async def status(call: Call) -> object:
     """List the users whom re-checks or SCIM would fail to deprovision."""
-    return json_response(asdict(await sso_status.load(call.hub)))
+    return asdict(await sso_status.load(call.hub))
 
 
 @routes.post("/sso/move", allow=WRITE)
-@Spec(body={"from": str | None, "new_provider": bool})
-async def move(call: Call) -> StreamResponse:
+@Spec(returns="{issuer: str, from: [str]}")
+async def move(call: Call, *, from_: str | None, new_provider: bool) -> object:
     """State whether the configured issuer is an earlier issuer's provider under a new URL."""
     store, settings = call.hub.store, call.hub.auth.sso.settings
     if settings is None:
         raise StateConflict("SSO is not configured: set HEXHUB_OIDC_ISSUER to the new URL first")
-    earlier, is_new = call.body.get("from"), parameters.flag(call, "new_provider")
     await register_issuers(store, settings.issuer)
     decided = await store.transact(
         providers.move,
         operator_origin(call),
         settings.issuer,
-        str(earlier) if earlier else None,
+        from_ or None,
         call.now,
-        same=not is_new,
+        same=not new_provider,
     )
     await apply_move(store, settings.issuer, settings.required_group, call.now)
-    return json_response({"issuer": settings.issuer, "from": decided})
+    return {"issuer": settings.issuer, "from": decided}
 
 
 @routes.get("/sso/groups", allow=READ)
-@Spec(paginated=True)
+@Spec(returns=[GROUP], paginated=True)
 async def index(call: Call) -> StreamResponse:
     """List group-to-role mappings."""
     with call.hub.store.view() as view:
@@ -73,25 +73,23 @@ async def index(call: Call) -> StreamResponse:
 
 
 @routes.post("/sso/groups", allow=WRITE)
-@Spec(body={"group": str, "right": str}, status=201)
-async def put(call: Call) -> StreamResponse:
+@Spec(returns=(GROUP, "{people=changed_users: int}"), status=201)
+async def put(call: Call, *, group: str, right: str) -> object:
     """Map a group to a role, and grant it to the group's known members immediately."""
-    store, body = call.hub.store, call.body
-    organization, role = group_roles.parse(body.get("right"))
+    store = call.hub.store
+    organization, role = group_roles.parse(right)
     row = await store.transact(
-        group_roles.put, operator_origin(call), body.get("group"), organization, role, call.now
+        group_roles.put, operator_origin(call), group, organization, role, call.now
     )
-    return json_response(_shown(row) | {"people": await apply_to_all(store, call.now)}, 201)
+    return _shown(row) | {"people": await apply_to_all(store, call.now)}
 
 
 @routes.post("/sso/groups/remove", allow=WRITE)
-@Spec(body={"group": str, "right": str | None})
-async def remove(call: Call) -> StreamResponse:
+@Spec(returns={"removed": [GROUP], "people=changed_users": "int"})
+async def remove(call: Call, *, group: str, right: str | None) -> object:
     """Remove a group's mapping to `right`, or all its mappings, with immediate effect."""
-    store, right = call.hub.store, call.body.get("right")
+    store = call.hub.store
     given = None if right is None else group_roles.parse(right)
-    rows = await store.transact(
-        group_roles.remove, operator_origin(call), str(call.body.get("group", "")), given, call.now
-    )
+    rows = await store.transact(group_roles.remove, operator_origin(call), group, given, call.now)
     people = await apply_removal(store, rows, call.now)
-    return json_response({"removed": [_shown(row) for row in rows], "people": people})
+    return {"removed": [_shown(row) for row in rows], "people": people}

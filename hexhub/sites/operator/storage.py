@@ -12,18 +12,11 @@ from aiohttp.web import StreamResponse
 from cluster import ClusterError
 from hexhub.derived import table_scans
 from hexhub.errors import BadRequest, HubError, StateConflict, Unavailable
-from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.hub import Hub
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import storage_sharing, takeovers
 from hexhub.storage.ownership import require_claimable
@@ -51,9 +44,17 @@ async def _pipeline(call: Call, handler: Handler) -> StreamResponse:
 
 routes = Routes(_pipeline)
 
+STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [object],
+    problem: str|null, needs_restore: bool, diverged: bool, detached: bool, halted: str|null,
+    damaged: int, missing: int}"""
+
 
 @routes.get("/storage", allow=READ)
-async def stats(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{objects: int, bytes: int, pointed_to=referenced: int, unreferenced: int,
+    unreferenced_bytes: int, damaged: int, missing: int, behind=pending_objects: int}"""
+)
+async def stats(call: Call) -> object:
     """Number and size of all stored objects, and of the unused ones."""
     hub = call.hub
     keep = await table_scans.referenced_objects(hub.store, settle_s=0)
@@ -62,62 +63,63 @@ async def stats(call: Call) -> StreamResponse:
         count, size = count + 1, size + each
         if checksum not in keep:
             stray, stray_size = stray + 1, stray_size + each
-    return json_response(
-        {
-            "objects": count,
-            "bytes": size,
-            "pointed_to": len(keep),
-            "unreferenced": stray,
-            "unreferenced_bytes": stray_size,
-            "damaged": hub.storage.damaged,
-            "missing": hub.storage.damage.missing,
-            "behind": hub.storage.behind,
-        }
-    )
+    return {
+        "objects": count,
+        "bytes": size,
+        "pointed_to": len(keep),
+        "unreferenced": stray,
+        "unreferenced_bytes": stray_size,
+        "damaged": hub.storage.damaged,
+        "missing": hub.storage.damage.missing,
+        "behind": hub.storage.behind,
+    }
 
 
 @routes.post("/storage/sweep", allow=WRITE)
-@Spec(body={"older_than_s": int | None, "dry_run": bool}, audit=True)
-async def sweep(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{deleted~: int, would_delete~: int, objects~: [{object: str, bytes: int,
+    at: time}], skipped: str|null}""",
+    audit=True,
+)
+async def sweep(call: Call, *, older_than_s: int | None, dry_run: bool) -> object:
     """Delete unused objects older than `older_than_s`; `dry_run` only lists them."""
     hub = call.hub
-    older = call.body.get("older_than_s", GRACE_S)
-    if not isinstance(older, int) or older < GRACE_MIN_S:
+    older = GRACE_S if older_than_s is None else older_than_s
+    if older < GRACE_MIN_S:
         raise BadRequest(f"older_than_s: must be at least {GRACE_MIN_S} seconds (one hour)")
     older, collector = min(older, GRACE_MAX_S), hub.files.collector
-    if not parameters.dry_run(call):
+    if not dry_run:
         deleted = await collector.sweep(older)
-        return json_response(
-            {"deleted": deleted, "skipped": None if deleted else collector.skip_reason()}
-        )
+        return {"deleted": deleted, "skipped": None if deleted else collector.skip_reason()}
     problem = (await collector.ownership.refresh()).problem
     garbage = [] if problem else (await collector.plan(older)).garbage
     listed = [
         {"object": checksum.hex(), "bytes": size, "at": modified.isoformat()}
         for checksum, size, modified in garbage[:LISTED_MAX]
     ]
-    return json_response({"would_delete": len(garbage), "objects": listed, "skipped": problem})
+    return {"would_delete": len(garbage), "objects": listed, "skipped": problem}
 
 
 @routes.get("/storage/status", allow=READ)
-async def status(call: Call) -> StreamResponse:
+@Spec(returns=STORAGE)
+async def status(call: Call) -> object:
     """The owner of the storage, other writers, and known damage."""
     await call.hub.files.collector.ownership.refresh()
-    return json_response(_status(call.hub))
+    return _status(call.hub)
 
 
 @routes.post("/storage/claim", allow=WRITE)
-@Spec(body={"dry_run": bool, "force": bool})
-async def claim(call: Call) -> StreamResponse:
+@Spec(returns=(STORAGE, "{claimed: bool, displaced: [object]}"))
+async def claim(call: Call, *, dry_run: bool, force: bool) -> object:
     """Make this cluster the owner of the object storage, and report the displaced clusters.
 
     `dry_run` only reports the effect. A hub without releases needs `force` for existing objects.
     """
-    hub, dry_run = call.hub, parameters.dry_run(call)
+    hub = call.hub
     ownership = hub.files.collector.ownership
     await hub.store.barrier()  # a partitioned node may have been removed from its cluster
     before = await ownership.refresh()
-    displaced, force = before.displaced(ownership.cluster), parameters.flag(call, "force")
+    displaced = before.displaced(ownership.cluster)
     if not dry_run:
         if not hub.node.superseded:
             ownership.require_member()
@@ -127,7 +129,7 @@ async def claim(call: Call) -> StreamResponse:
         details = {"node": hub.node.settings.name, "displaced": names}
         await takeovers.record_claim(hub, operator_origin(call), "storage.claim", details)
         await ownership.claim(force=force)
-    return json_response(_status(hub) | {"claimed": not dry_run, "displaced": displaced})
+    return _status(hub) | {"claimed": not dry_run, "displaced": displaced}
 
 
 def _status(hub: Hub) -> dict[str, object]:
@@ -148,48 +150,55 @@ def _status(hub: Hub) -> dict[str, object]:
 
 
 @routes.get("/storage/sharing", allow=READ)
-async def sharing(call: Call) -> StreamResponse:
+@Spec(returns="{sharing: str, problem: str|null, migration: str, members: [object]}")
+async def sharing(call: Call) -> object:
     """Test whether each member shares this node's storage."""
-    return json_response(await storage_sharing.verify(call.hub))
+    return await storage_sharing.verify(call.hub)
 
 
 @routes.get("/storage/migration", allow=READ)
-async def migration_status(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{state: str, target: str|null, started_at: time|null, total: int|null,
+    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
+)
+async def migration_status(call: Call) -> object:
     """The state of the migration between local and S3 storage, and each member's storage."""
     migration = call.hub.files.migration
     if migration is None:
-        return json_response(Status(members={call.hub.node.settings.name: None}))
-    return json_response(await migration.status())
+        return Status(members={call.hub.node.settings.name: None})
+    return await migration.status()
 
 
 @routes.post("/storage/migration/start", allow=WRITE)
-@Spec(body={"to": Literal["local", "s3"]})
-async def start_migration(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{state: str, target: str|null, started_at: time|null, total: int|null,
+    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
+)
+async def start_migration(call: Call, *, to: Literal["local", "s3"]) -> StreamResponse:
     """Write to both local and S3 storage, and copy the existing objects in the background."""
-    target = call.body.get("to")
-    if target != "local" and target != "s3":
-        raise BadRequest("to: must be local or s3")
-    await _migration(call.hub).start(operator_origin(call), target, call.now)
+    await _migration(call.hub).start(operator_origin(call), to, call.now)
     return await migration_status(call)
 
 
 @routes.post("/storage/migration/finish", allow=WRITE)
-@Spec(body={"force": bool})
-async def finish_migration(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{state: str, target: str|null, started_at: time|null, total: int|null,
+    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
+)
+async def finish_migration(call: Call, *, force: bool) -> StreamResponse:
     """Verify the new storage in the background, then stop writing to the old one."""
-    return await _end_migration(call, cancel=False)
+    await _migration(call.hub).end(operator_origin(call), call.now, cancel=False, force=force)
+    return await migration_status(call)
 
 
 @routes.post("/storage/migration/cancel", allow=WRITE)
-@Spec(body={"force": bool})
-async def cancel_migration(call: Call) -> StreamResponse:
+@Spec(
+    returns="""{state: str, target: str|null, started_at: time|null, total: int|null,
+    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
+)
+async def cancel_migration(call: Call, *, force: bool) -> StreamResponse:
     """Verify the old storage in the background, then stop writing to the new one."""
-    return await _end_migration(call, cancel=True)
-
-
-async def _end_migration(call: Call, *, cancel: bool) -> StreamResponse:
-    force = parameters.flag(call, "force")
-    await _migration(call.hub).end(operator_origin(call), call.now, cancel=cancel, force=force)
+    await _migration(call.hub).end(operator_origin(call), call.now, cancel=True, force=force)
     return await migration_status(call)
 
 
@@ -202,10 +211,9 @@ def _migration(hub: Hub) -> StorageMigration:
 
 
 @routes.post("/storage/verify", allow=WRITE)
-@Spec(body={"deep": bool, "repair": bool}, audit=True, produces="application/x-ndjson")
-async def verify(call: Call) -> StreamResponse:
+@Spec(audit=True, produces="application/x-ndjson")
+async def verify(call: Call, *, deep: bool, repair: bool) -> StreamResponse:
     """Verify every referenced object. Streams JSON lines: progress, then `result` or `error`."""
-    deep, repair = parameters.flag(call, "deep"), parameters.flag(call, "repair")
     await call.hub.store.barrier()  # stale tables would leave the newest objects unchecked
     lines = _verification(call.hub, deep=deep, repair=repair)
     return Streamed(200, {"Content-Type": "application/x-ndjson"}, lines)

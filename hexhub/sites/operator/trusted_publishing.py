@@ -5,23 +5,20 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.trusted_publishing import issuers, publishers
-from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.oidc.openid import IssuerUnavailable
 from hexhub.schema import Publisher
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import trusted_publishing as shared
 
 routes = Routes(operator_pipeline)
+
+PUBLISHER = """{id: str, repository: str, package: str, issuer: str, claims: object,
+    workflow: str|null, environment: str|null, repositories: [str], created_by: str,
+    created_at: time}"""
 
 
 def _shown(row: Publisher) -> dict[str, object]:
@@ -29,7 +26,7 @@ def _shown(row: Publisher) -> dict[str, object]:
 
 
 @routes.get("/issuers", allow=READ)
-@Spec(paginated=True)
+@Spec(returns="[{name: str, url: str, kind: str}]", paginated=True)
 async def list_issuers(call: Call) -> StreamResponse:
     """Every issuer whose jobs may publish."""
     with call.hub.store.view() as view:
@@ -37,43 +34,39 @@ async def list_issuers(call: Call) -> StreamResponse:
 
 
 @routes.post("/issuers", allow=WRITE)
-@Spec(body={"name": str, "url": str | None, "kind": str | None}, status=201)
-async def add_issuer(call: Call) -> StreamResponse:
+@Spec(returns="{name: str, url: str, kind: str}", status=201)
+async def add_issuer(call: Call, *, name: str, url: str | None, kind: str | None) -> object:
     """Create or change an issuer."""
-    body = call.body
     row = await call.hub.store.transact(
-        issuers.add,
-        operator_origin(call),
-        body.get("name"),
-        body.get("url"),
-        body.get("kind"),
-        call.now,
+        issuers.add, operator_origin(call), name, url, kind, call.now
     )
-    return json_response(issuers.serialize(row), 201)
+    return issuers.serialize(row)
 
 
 @routes.delete("/issuers/{name}", allow=WRITE)
-async def remove_issuer(call: Call) -> StreamResponse:
+@Spec(returns="{name: str, publishers: int}")
+async def remove_issuer(call: Call) -> object:
     """Remove an issuer and its trusted publishers."""
     name = call.path["name"]
     count = await call.hub.store.transact(issuers.remove, operator_origin(call), name, call.now)
-    return json_response({"name": name, "publishers": count})
+    return {"name": name, "publishers": count}
 
 
 @routes.post("/issuers/{name}/test", allow=READ)
-async def test_issuer(call: Call) -> StreamResponse:
+@Spec(returns="{name: str, url: str, problem: str|null, keys~: int}")
+async def test_issuer(call: Call) -> object:
     """Fetch an issuer's discovery document and signing keys."""
     with call.hub.store.view() as view:
         row = issuers.find(view, call.path["name"])
     try:
         found = await call.hub.auth.issuers.get(row.url).check()
     except IssuerUnavailable as error:
-        return json_response({"name": row.name, "url": row.url, "problem": str(error)})
-    return json_response({"name": row.name, "url": row.url, "problem": None, "keys": found})
+        return {"name": row.name, "url": row.url, "problem": str(error)}
+    return {"name": row.name, "url": row.url, "problem": None, "keys": found}
 
 
 @routes.get("/publishers/{repository}/{package}", allow=READ)
-@Spec(paginated=True)
+@Spec(returns=[PUBLISHER], paginated=True)
 async def list_publishers(call: Call) -> StreamResponse:
     """The publishers of a package."""
     with call.hub.store.view() as view:
@@ -83,6 +76,7 @@ async def list_publishers(call: Call) -> StreamResponse:
 
 @routes.post("/publishers/{repository}/{package}", allow=WRITE)
 @Spec(
+    returns=PUBLISHER,
     body={
         "issuer": str,
         "claims": dict[str, object],
@@ -92,15 +86,16 @@ async def list_publishers(call: Call) -> StreamResponse:
     },
     status=201,
 )
-async def add_publisher(call: Call) -> StreamResponse:
+async def add_publisher(call: Call) -> object:
     """Let a CI job publish a package."""
     where = (call.path["repository"], call.path["package"])
     row = await shared.add_publisher(call, operator_origin(call), *where)
-    return json_response(_shown(row), 201)
+    return _shown(row)
 
 
 @routes.delete("/publishers/{repository}/{package}/{id}", allow=WRITE)
-async def remove_publisher(call: Call) -> StreamResponse:
+@Spec(returns="{id: str}")
+async def remove_publisher(call: Call) -> object:
     """Remove a publisher."""
     path = call.path
     await call.hub.store.transact(
@@ -111,14 +106,13 @@ async def remove_publisher(call: Call) -> StreamResponse:
         path["id"],
         call.now,
     )
-    return json_response({"id": path["id"]})
+    return {"id": path["id"]}
 
 
 @routes.post("/publishers/{repository}/{package}/only", allow=WRITE)
-@Spec(body={"only": bool})
-async def restrict(call: Call) -> StreamResponse:
+@Spec(returns="{only: bool}")
+async def restrict(call: Call, *, only: bool) -> object:
     """Accept releases from trusted publishers only, or from owners too."""
-    only = parameters.flag(call, "only")
     await call.hub.store.transact(
         publishers.restrict,
         operator_origin(call),
@@ -127,4 +121,4 @@ async def restrict(call: Call) -> StreamResponse:
         only,
         call.now,
     )
-    return json_response({"only": only})
+    return {"only": only}

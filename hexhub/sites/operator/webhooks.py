@@ -9,17 +9,18 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Hook
 from hexhub.sites.operator.paging import list_response
-from hexhub.sites.operator.pipeline import (
-    READ,
-    WRITE,
-    json_response,
-    operator_origin,
-    operator_pipeline,
-)
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import webhooks
 
 routes = Routes(operator_pipeline)
+
+HOOK = """{id: str, address=url: str, format: str, events: [str], active: bool,
+    off_because=disabled_reason: str|null, created_by: str, inserted_at: time, updated_at: time}"""
+DELIVERY = """{id: str, event: str, state: str, attempts: int, status: int|null,
+    duration_ms: int, answer=response_body: str, error: str|null,
+    next_try_at=next_attempt_at: time|null, inserted_at: time,
+    tried_at=last_attempt_at: time|null}"""
 
 
 def _organization(call: Call) -> str:
@@ -32,7 +33,7 @@ def _organization(call: Call) -> str:
 
 
 @routes.get("/hooks", allow=READ)
-@Spec(query={"org": str | None}, paginated=True)
+@Spec(returns=[HOOK], query={"org": str | None}, paginated=True)
 async def index(call: Call) -> StreamResponse:
     """The webhooks, oldest first."""
     with call.hub.store.view() as view:
@@ -43,66 +44,64 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.post("/hooks", allow=WRITE)
 @Spec(
+    returns=(HOOK, "{secret: str}"),
     body={"url": str, "format": str | None, "events": list[str] | None},
     query={"org": str | None},
     status=201,
 )
-async def add(call: Call) -> StreamResponse:
+async def add(call: Call) -> object:
     """Create a webhook. Only this response contains its secret."""
-    value = await webhooks.add_from_body(call, operator_origin(call), _organization(call))
-    return json_response(value, 201)
+    return await webhooks.add_from_body(call, operator_origin(call), _organization(call))
 
 
 @routes.post("/hooks/{id}/active", allow=WRITE)
-@Spec(body={"active": bool}, query={"org": str | None})
-async def switch(call: Call) -> StreamResponse:
+@Spec(returns=HOOK, query={"org": str | None})
+async def switch(call: Call, *, active: bool | None) -> object:
     """Enable or disable a webhook."""
-    where, id, active = _organization(call), call.path["id"], call.body.get("active")
+    where, id = _organization(call), call.path["id"]
     row = await call.hub.store.transact(
         domain_webhooks.change, operator_origin(call), where, id, call.now, active=active
     )
-    return json_response(webhooks.serialize(row))
+    return webhooks.serialize(row)
 
 
 @routes.post("/hooks/{id}/secret", allow=WRITE)
-@Spec(query={"org": str | None})
-async def new_secret(call: Call) -> StreamResponse:
+@Spec(returns=(HOOK, "{secret: str}"), query={"org": str | None})
+async def new_secret(call: Call) -> object:
     """Rotate the secret. Deliveries carry both signatures for one day."""
     row, secret = await webhooks.rotate_secret(
         call, operator_origin(call), _organization(call), call.path["id"]
     )
-    return json_response(webhooks.serialize(row) | {"secret": secret})
+    return webhooks.serialize(row) | {"secret": secret}
 
 
 @routes.delete("/hooks/{id}", allow=WRITE)
-@Spec(query={"org": str | None})
-async def remove(call: Call) -> StreamResponse:
+@Spec(returns="{id: str}", query={"org": str | None})
+async def remove(call: Call) -> object:
     """Remove a webhook."""
     where, id = _organization(call), call.path["id"]
     await call.hub.store.transact(
         domain_webhooks.remove, operator_origin(call), where, id, call.now
     )
-    return json_response({"id": id})
+    return {"id": id}
 
 
 @routes.post("/hooks/{id}/test", allow=WRITE)
-@Spec(query={"org": str | None}, status=202)
-async def test(call: Call) -> StreamResponse:
+@Spec(returns=DELIVERY, query={"org": str | None}, status=202)
+async def test(call: Call) -> object:
     """Send a test event."""
-    value = await webhooks.send_test(call, operator_origin(call), _organization(call))
-    return json_response(value, 202)
+    return await webhooks.send_test(call, operator_origin(call), _organization(call))
 
 
 @routes.get("/hooks/{id}/deliveries", allow=WRITE)
-@Spec(query={"org": str | None}, paginated=True)
+@Spec(returns=[DELIVERY], query={"org": str | None}, paginated=True)
 async def deliveries(call: Call) -> StreamResponse:
     """List recent and pending deliveries, newest first."""
     return list_response(call, webhooks.list_deliveries(call, _organization(call)))
 
 
 @routes.post("/hooks/{id}/deliveries/{delivery}/redeliver", allow=WRITE)
-@Spec(query={"org": str | None}, status=202)
-async def redeliver(call: Call) -> StreamResponse:
+@Spec(returns=DELIVERY, query={"org": str | None}, status=202)
+async def redeliver(call: Call) -> object:
     """Send an event again, with the same id."""
-    value = await webhooks.redeliver(call, operator_origin(call), _organization(call))
-    return json_response(value, 202)
+    return await webhooks.redeliver(call, operator_origin(call), _organization(call))

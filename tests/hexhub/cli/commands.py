@@ -117,7 +117,7 @@ async def operated(folder: Path, **settings: Any) -> AsyncIterator[Node]:
     async with hubs.running(folder, **settings) as hub:
         data_dir = Path(settings.get("data_dir", folder / "data"))
         log = quiet_log(hub.faults)
-        server = HttpServer(Dispatcher(hub.hub, operator.router(), Metrics(), log))
+        server = HttpServer(Dispatcher(hub.hub, operator.router(), Metrics(), log, trusted=True))
         runner = ServerRunner(server)
         await runner.setup()
         with control_socket.short_path(data_dir, fresh=True) as path:

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from hexhub.cli.common.transport import error_message
-from hexhub.sites.operator import response_schemas, standard_names
+from hexhub.sites.operator import jobs, shapes, standard_names
 from tests.hexhub.cli.commands import operated
 
 
@@ -53,7 +53,7 @@ async def test_long_array_lets_other_tasks_run():
 
 
 def test_openapi_deprecates_the_older_name():
-    job = response_schemas.load()["GET /jobs"]["items"]
+    job = shapes.to_schema(jobs.JOB)
     assert job["properties"]["subject"] == {"type": "string"}
     assert job["properties"]["about"]["deprecated"] is True
     assert {"about", "subject"} <= set(job["required"])

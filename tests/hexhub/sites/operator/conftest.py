@@ -1,13 +1,20 @@
 """Validates the admin API's successful responses against its OpenAPI schemas."""
 
 import json
+from functools import cache
 
 import pytest
 from aiohttp.web import Response
 from jsonschema import Draft202012Validator
 
 from hexhub.http.routes import ADMIN_API
-from hexhub.sites.operator import remote, response_schemas
+from hexhub.sites.operator import remote, shapes
+from hexhub.sites.operator.specs import spec_of
+
+
+@cache
+def validator(handler):
+    return Draft202012Validator(shapes.to_schema(spec_of(handler).returns, closed=True))
 
 
 @pytest.fixture(autouse=True)
@@ -17,12 +24,12 @@ def validate_admin_responses(monkeypatch):
     async def validating(inner, handler, call):
         response = await run(inner, handler, call)
         route = f"{call.route.method} {call.route.pattern.removeprefix(ADMIN_API)}"
-        schema = response_schemas.load(closed=True).get(route)
-        if schema and response.status < 300 and isinstance(response, Response):
-            errors = Draft202012Validator(schema).iter_errors(json.loads(response.body))
+        is_declared = spec_of(handler).returns != "any"
+        if is_declared and response.status < 300 and isinstance(response, Response):
+            errors = validator(handler).iter_errors(json.loads(response.body))
             problems.update(f"{route} {each.json_path}: {each.message}" for each in errors)
         return response
 
     monkeypatch.setattr(remote, "_run", validating)
     yield
-    assert not problems, "update hexhub/sites/operator/responses.yaml"
+    assert not problems, "update `returns` in the route's Spec"

@@ -10,7 +10,6 @@ import pytest
 from hexhub.domain.auth import job_keys
 from hexhub.schema import AuditRecord, Owner, Publisher
 from hexhub.sites import operator
-from hexhub.sites.operator import response_schemas
 from hexhub.sites.operator.pipeline import LOCAL, READ
 from hexhub.sites.operator.specs import spec_of
 from hexhub.tasks.webhooks_payloads import summarize
@@ -301,8 +300,9 @@ async def test_malformed_parameters_cause_no_server_error(tmp_path, values):
 def test_declarations_match_the_handlers():
     for route in operator.routes():
         source, spec = inspect.getsource(route.handler), spec_of(route.handler)
-        fields = re.findall(r'(?:(?:body|query)\.get\(|flag\(call, )"(\w+)"', source)
-        assert set(fields) <= {*spec.body, *spec.query}, route
+        assert not re.search(r"(body|query)\.get\(|flag\(call", source), "declare a parameter"
+        if route.allow is not LOCAL:
+            assert (spec.returns != "any") == (spec.produces == hubs.JSON), route
         assert spec.paginated == ("list_response(" in source or "table_response(" in source), route
         assert route.allow.operator, route
         assert "OPERATOR" not in source, route
@@ -318,11 +318,6 @@ async def test_openapi_document_describes_every_remote_route(hub):
     ids = {operation["operationId"] for path in paths.values() for operation in path.values()}
     assert len(ids) == len(ROUTES)
     assert all(paths[route.pattern][route.method.lower()]["summary"] for route in ROUTES)
-    assert set(response_schemas.load()) == {
-        f"{route.method} {route.pattern}"
-        for route in ROUTES
-        if spec_of(route.handler).produces == hubs.JSON
-    }
     create = paths["/users"]["post"]
     created = create["responses"]["201"]["content"][hubs.JSON]["schema"]
     assert created["properties"]["link"] == {"type": ["string", "null"]}

@@ -14,6 +14,7 @@ from tests.hexhub.cli.commands import operated
 
 def invalid_bodies(spec):
     """Yield bodies that a declaration excludes, each with the status and the field of its error."""
+    yield [{"admin": False}], 400, None
     if not spec.checks_unknown_fields:
         yield {"admn": False}, 422, "admn"
     if not spec.has_dry_run:
