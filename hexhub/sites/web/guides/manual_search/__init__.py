@@ -8,9 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from collections import defaultdict
+from collections.abc import Container
 from concurrent.futures import ThreadPoolExecutor
 
 from hexhub.errors import Unavailable
+from hexhub.search.sources import Item
 from hexhub.sites.web.guides import manual
 from hexhub.sites.web.guides.manual_search import vocabulary
 from hexhub.sites.web.guides.manual_search.ranking import Hit, Searcher
@@ -43,6 +46,24 @@ async def search(query: str) -> list[Hit]:
 def _search(pages: dict[str, manual.Page], query: str) -> list[Hit]:
     global _searcher
     if _searcher is None:
-        sections = {name: page.sections for name, page in pages.items()}
-        _searcher = Searcher(sections, vocabulary.load())
+        terms = vocabulary.load()
+        _searcher = Searcher(split_pages(pages, terms.topics), terms)
     return _searcher.search(query)
+
+
+def split_pages(pages: dict[str, manual.Page], topics: Container[str]) -> dict[str, list[Item]]:
+    """Return the sections of each page. A `page#heading` with its own topics counts as a page.
+
+    Otherwise a page with several subjects would match words from all of them at once.
+    """
+    parts: dict[str, list[Item]] = defaultdict(list)
+    for name, page in pages.items():
+        part, main_headings = name, dict(page.contents)
+        for section in page.sections:
+            anchor = section.ref.partition("#")[2]
+            if f"{name}#{anchor}" in topics:
+                part = f"{name}#{anchor}"
+            elif anchor in main_headings:
+                part = name
+            parts[part].append(section)
+    return dict(parts)

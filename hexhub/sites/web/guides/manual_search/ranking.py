@@ -91,8 +91,11 @@ class Searcher:
             for page, numbers in self._sections_of.items()
         }
         threshold = SCORE_SHARE_MIN * max(scores.values())
-        ranked = sorted(scores, key=scores.__getitem__, reverse=True)[:RESULTS_MAX]
-        return [page for page in ranked if scores[page] > threshold]
+        best_parts: dict[str, str] = {}
+        for page in sorted(scores, key=scores.__getitem__, reverse=True):
+            if scores[page] > threshold:
+                best_parts.setdefault(page.partition("#")[0], page)
+        return list(best_parts.values())[:RESULTS_MAX]
 
     def _best_section(self, page: str, matches: Sequence[Matches]) -> int:
         """Return the page's first section if the query only names the page."""

@@ -243,7 +243,7 @@ synonyms:
   MCP, assistant: AI, LLM, Claude, Copilot, ChatGPT, coding agent
 
 # What each page is about, in addition to its title. List a task or concept only for the pages that
-# explain it.
+# explain it. A `page#heading` is ranked like a separate page.
 topics:
   accounts: >-
     create user, add user, delete user, delete account, disable user, suspend user, reset password,

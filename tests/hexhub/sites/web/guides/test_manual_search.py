@@ -82,7 +82,8 @@ async def page_names():
 
 async def test_vocabulary_names_only_existing_pages():
     content = vocabulary.load()
-    assert {*content.topics, *content.page_weights} - await page_names() == set()
+    parts = manual_search.split_pages(await manual.run(manual.pages), content.topics)
+    assert {*content.topics, *content.page_weights} - parts.keys() == set()
 
 
 def test_vocabulary_has_only_terms_that_can_match():
