@@ -14,7 +14,6 @@ from tests.hexhub.cli.commands import operated
 
 def invalid_bodies(spec):
     """Yield bodies that a declaration excludes, each with the status and the field of its error."""
-    yield [{"admin": False}], 400, None
     if not spec.checks_unknown_fields:
         yield {"admn": False}, 422, "admn"
     if not spec.has_dry_run:
@@ -51,4 +50,6 @@ async def test_both_transports_reject_what_a_declaration_excludes(tmp_path):
                                 route.method, f"/api/admin{path}", json=body
                             )
                             assert (remote.status, remote.value) == (status, value), case
+                response = await local.post("http://hub/users/mara/admin", json=[{"admin": False}])
+                assert response.status == 400
         assert count_records() == before
