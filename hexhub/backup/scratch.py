@@ -21,7 +21,8 @@ def parent() -> Path | None:
     Free space cannot decide for `/tmp`: a Kubernetes emptyDir reports the machine's, and its pod is
     evicted at a much lower limit. A TMPDIR that was set explicitly is used if it has more room.
     """
-    data_dir, chosen = os.environ.get("DATA_DIR", ""), os.environ.get("TMPDIR", "")
+    data_dir = os.environ.get("HEXHUB_DATA_DIR") or os.environ.get("DATA_DIR", "")
+    chosen = os.environ.get("TMPDIR", "")
     if not _is_writable(data_dir):
         return None
     if _is_writable(chosen) and free_bytes(Path(chosen)) > 2 * free_bytes(Path(data_dir)):

@@ -13,6 +13,7 @@ from tests.hexhub import hubs
         ({"DATA_DIR": "data", "TMPDIR": "tmp"}, 1, True),
         ({"DATA_DIR": "data", "TMPDIR": "tmp"}, 100, False),
         ({"DATA_DIR": "data", "TMPDIR": "absent"}, 100, True),
+        ({"HEXHUB_DATA_DIR": "data", "DATA_DIR": "tmp"}, 100, True),
         ({"DATA_DIR": "absent"}, 1, False),
         ({}, 1, False),
     ],
@@ -21,7 +22,7 @@ def test_the_scratch_directory(tmp_path, monkeypatch, variables, temporary_free,
     data_dir = tmp_path / "data"
     for folder in (data_dir, tmp_path / "tmp"):
         folder.mkdir()
-    for name in ("DATA_DIR", "TMPDIR"):
+    for name in ("HEXHUB_DATA_DIR", "DATA_DIR", "TMPDIR"):
         monkeypatch.delenv(name, raising=False)
     for name, folder in variables.items():
         monkeypatch.setenv(name, str(tmp_path / folder))
