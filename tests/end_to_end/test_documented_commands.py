@@ -1,6 +1,6 @@
 """The commands in the docs on accounts, organizations and the mirror succeed.
 
-Each block runs in one shell. The other commands in docs/ run in test_recipes, test_quick_start,
+Each section runs in one shell. The other commands in docs/ run in test_recipes, test_quick_start,
 test_operations_pages, test_backup, test_cluster_sh and test_doctor.
 """
 
@@ -30,9 +30,7 @@ PAGES = (
     "api-keys",
     "organizations",
     "rate-limits",
-    "licenses",
-    "dependency-policies",
-    "announcements",
+    "email",
     "mirror",
     "package-rules",
 )
@@ -48,14 +46,15 @@ LOCK = '%{{"jason": {{:hex, :jason, "1.4.5", "{}", [:mix], [], "hexpm", "{}"}}}}
 
 
 def _blocks() -> Iterator[tuple[str, str]]:
-    """The lines for `hexhub`, by page and first line, of each block that begins with them."""
+    """The `hexhub` commands of each section, by page and first command."""
     for page in PAGES:
         text = (ROOT / "docs" / f"{page}.md").read_text("utf-8")
-        for _, block in re.findall(r"^```(\w*)\n(.*?)^```", text, flags=re.M | re.S):
+        for section in re.split(r"^##+ .*", text, flags=re.M):
+            blocks = re.findall(r"^ *```\w*\n(.*?)^ *```", section, flags=re.M | re.S)
             lines = [
                 line
-                for line in block.splitlines()
-                if line.startswith(("hexhub ", "export UPSTREAM_URL"))
+                for line in map(str.strip, "".join(blocks).splitlines())
+                if re.match(r"hexhub |export (HEXHUB_)?UPSTREAM_URL", line)
                 and not line.startswith(NEEDS_A_PROVIDER)
             ]
             if lines:
@@ -123,7 +122,9 @@ def _machine(folder: Path, hub: RunningNode, upstream: RunningNode) -> Machine:
 def test_a_documented_command_block_succeeds(lab: Lab, block: str) -> None:
     """With people and organizations of its own, since names of deleted ones are never given again."""
     number = list(BLOCKS).index(block)
-    text = re.sub(r"\b(mara|olaf|acme|zenith)\b", rf"\g<1>{number}", BLOCKS[block])
+    text = BLOCKS[block].replace("verify-email NAME", "verify-email mara")
+    text = text.replace("name@example.org", "mara@example.org")
+    text = re.sub(r"\b(mara|olaf|acme|zenith)\b", rf"\g<1>{number}", text)
     if not re.search(r"user create mara", text):
         lab.hub.create_user(f"mara{number}")
     lab.hub.create_user(f"olaf{number}")
