@@ -195,7 +195,7 @@ class TestHub:
             await self.readers.collect()
 
     def undocumented(self) -> list[str]:
-        """What docs/webhooks.md lacks about the changes that were made here."""
+        """What docs/events.md lacks about the changes that were made here."""
         with self.hub.store.view() as view:
             found = {undocumented(row.action, row.params) for row in view.scan(AuditRecord)}
         return sorted(each for each in found if each)

@@ -53,7 +53,8 @@ def test_an_example_reads_as_a_chat_room_gets_it(kind: str) -> None:
 
 
 def test_the_whole_message_of_the_page_is_one() -> None:
-    text = PAGE.read_text("utf-8").partition("```json\n")[2].partition("```")[0]
+    page = PAGE.with_name("webhooks.md").read_text("utf-8")
+    text = page.partition("```json\n")[2].partition("```")[0]
     shown = json.loads(text)
     record = AuditRecord(
         moment=shown["timestamp"],
