@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hexhub.snippets import Target, render
-from tests.end_to_end.clean import Machine
+from tests.end_to_end.clean import Machine, blocks
 from tests.end_to_end.mix import mix_home, write_project
 from tests.ports import free_ports
 from tests.support.node import ROOT
@@ -91,3 +91,23 @@ def test_publish_errors(node, mara, target, machine):
     machine.run("mix new without_docs")
     command = f"cd without_docs && {publish.replace('=KEY', f'={mara}')}"
     check(machine, command, 'The task "docs" could not be found')
+
+
+def test_the_documented_metadata_is_enough_to_publish(node, mara, target, machine):
+    metadata = dict(blocks(PAGE, "## Publish a package"))["elixir"]
+    machine.run(f"mix hex.repo set hexpm --url {node.url} && mix new billing")
+    machine.directory /= "billing"
+    project = machine.directory / "mix.exs"
+    project.write_text(project.read_text().replace("app: :billing,", f"app: :billing,{metadata}"))
+    publish = render("mix-publish", target).replace("=KEY", f"={mara}")
+    publish = publish.replace("hex.publish", "hex.publish package")
+    machine.run(publish)
+
+    node.create_organization("zenith", admin="mara")
+    node.must_publish(tarball("ledger", "1.0.0", mix_project("ledger", "1.0.0")), mara, "zenith")
+    add = render("mix-repository", Target(node.url, "zenith", node.fingerprint()))
+    machine.run(add.replace("KEY", node.create_key("mara", "repositories", name="zenith")))
+    other = 'deps: [{:ledger, "~> 1.0", repo: "zenith"}]'
+    project.write_text(project.read_text().replace("deps: deps()", other))
+    machine.run("mix deps.get")
+    check(machine, f"{publish} --replace", "dependencies can only belong to public repository")
