@@ -178,7 +178,7 @@ def test_in_a_workflow(lab: Lab, hub: Hub) -> None:
 
 def test_over_an_air_gap(lab: Lab, hub: Hub) -> None:
     """The upstream is out of reach before the inside begins, and nobody asks for it."""
-    outside, inside = (text for kind, text in blocks(PAGE, "### Air gap") if kind == "sh")
+    outside, inside = (text for kind, text in blocks(PAGE, "## Air gap") if kind == "sh")
     client = lab.client("outside_client")
     client.run(f"HEX_MIRROR=http://127.0.0.1:4000 MIX_HOME={mix_home()} mix deps.get")
     shutil.copy(client.directory / "mix.lock", hub.machine.directory)
