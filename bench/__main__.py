@@ -1,8 +1,9 @@
-"""Run the benchmarks of docs/performance.md. Use an otherwise idle machine.
+"""Run the benchmarks of the manual. Use an otherwise idle machine.
 
-    python -m bench [--only WORDS] [--dir DIR] [--into docs/performance.md]
+    python -m bench [--only WORDS] [--dir DIR] [--into PAGE...]
 
-DIR retains the large test registry between runs. `--into` replaces the tables in that file.
+DIR retains the large test registry between runs. `--into` replaces the tables in those pages:
+docs/performance.md and docs/contributing/benchmarks.md.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Startup and memory", 360, f"size {HUB}"),
     ("Data growth", 1800, "growth"),
 )
-"""Heading in docs/performance.md, seconds after which something is wrong, and the bench."""
+"""Heading in one of the pages, seconds after which something is wrong, and the bench."""
 TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
 
 
@@ -56,9 +57,11 @@ def run(words: list[str], seconds: int) -> tuple[str, bool]:
 
 
 def replaced(page: str, heading: str, text: str) -> str:
-    """A page whose tables below this heading are those of a text."""
+    """A page whose tables below this heading are those of a text, if it has the heading."""
     tables: Iterator[str] = iter(TABLE.findall(text))
     before, found, rest = page.partition(f"\n## {heading}\n")
+    if not found:
+        return page
     section, following, after = rest.partition("\n## ")
     section = TABLE.sub(lambda old: next(tables, ""), section).rstrip("\n") + "\n"
     section += "".join(f"\n{table}" for table in tables)
@@ -69,7 +72,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", default="", help="sections whose heading contains this")
     parser.add_argument("--dir", type=Path, help="where the hub of hex.pm's size is, or is made")
-    parser.add_argument("--into", type=Path, help="a page whose tables are replaced")
+    parser.add_argument("--into", type=Path, nargs="+", default=[], help="pages to update")
     given = parser.parse_args()
     # Programs that a shell starts in the background ignore it, and so would the benches.
     signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -95,9 +98,9 @@ def main() -> None:
             print(f"{text}\n{'in' if well else 'FAILED after'} {time.monotonic() - began:.0f} s")
             if not well:
                 failed.append(heading)
-            elif given.into is not None:
-                page = given.into.read_text()
-                given.into.write_text(replaced(page, heading, text))
+                continue
+            for page in given.into:
+                page.write_text(replaced(page.read_text(), heading, text))
     if failed:
         sys.exit(f"failed: {', '.join(failed)}")
 

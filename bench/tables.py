@@ -1,4 +1,4 @@
-"""Markdown tables in the format of docs/performance.md."""
+"""Markdown tables in the format of docs/contributing/benchmarks.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`python -m bench` replaces the tables in the matching sections of docs/performance.md."""
+"""`python -m bench` replaces the tables in the matching sections of the manual."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ import pytest
 
 from bench.__main__ import SECTIONS, replaced
 
-PAGE = Path(__file__).parents[2] / "docs" / "performance.md"
+DOCS = Path(__file__).parents[2] / "docs"
+PAGES = (DOCS / "performance.md", DOCS / "contributing" / "benchmarks.md")
 TABLE = "| a |\n|---|\n| {} |\n"
 
 
 @pytest.mark.parametrize(("heading", "bench"), [(each[0], each[2]) for each in SECTIONS])
 def test_each_measurement_has_its_section(heading: str, bench: str) -> None:
-    assert f"\n## {heading}\n" in PAGE.read_text()
+    assert sum(f"\n## {heading}\n" in page.read_text() for page in PAGES) == 1
     assert find_spec(f"bench.{bench.split()[0]}") is not None
 
 
@@ -39,3 +40,8 @@ def test_new_tables_replace_those_in_the_section(printed: list[int], wanted: str
 
     text = "\n".join(f"In words.\n\n{tables[str(number)]}" for number in printed)
     assert replaced(filled(before), "One", text) == filled(after)
+
+
+def test_a_page_without_the_heading_is_unchanged() -> None:
+    page = f"# Page\n\n## One\n\n{TABLE.format(1)}"
+    assert replaced(page, "Two", TABLE.format(2)) == page
