@@ -21,7 +21,7 @@ MOVED_PAGES = {
     "mirror-freshness": "mirror#mirror-freshness-and-polling",
     "operations/copies-and-rollbacks": "operations/ownership#copied-and-rolled-back-nodes",
     "operations/data-growth": "operations/storage#data-growth-and-disk-usage",
-    "operations/first-day": "operations/production#first-day-as-an-operator",
+    "operations/first-day": "operations/production",
     "operations/garbage-collection": "operations/storage-verification#garbage-collection",
     "operations/outbound": "operations/reverse-proxy#outbound-proxy-and-custom-ca",
     "operations/production-checklist": "operations/production#production-checklist",
