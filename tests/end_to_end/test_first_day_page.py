@@ -9,16 +9,22 @@ from tests.deploy import manual
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 
-PAGE = "operations/first-day.md"
+PAGE = "operations/production.md"
+STEPS = (
+    "Create an administrator, an organization and a CI key",
+    "Add developers",
+    "Back up the hub",
+    "Verify the installation",
+)
 
 
 def test_first_day_ends_with_a_private_repository_and_a_backup(tmp_path):
     text = (ROOT / "docs" / PAGE).read_text("utf-8")
     settings = dict(re.findall(r"^\| `(HEXHUB_\w+)` \| `(.+?)` \|", text, flags=re.M))
     backups = tmp_path / "backups"
-    (script,) = manual.blocks(PAGE, "Eight commands")
+    script = "".join(block for step in STEPS for block in manual.blocks(PAGE, step))
     commands = [shlex.split(line, comments=True)[1:] for line in script.splitlines()]
-    assert (len(settings), len(commands)) == (4, 8)
+    assert (len(settings), len(commands)) == (4, 9)
     # `doctor` resolves the host of the public URL, so the test uses one on this machine.
     local = {"HEXHUB_URL": "https://localhost", "HEXHUB_BACKUP_DIR": str(backups)}
     node = RunningNode(tmp_path, settings | local)
