@@ -13,9 +13,14 @@ from tests.support.node import ROOT, RunningNode, run
 PAGE = ROOT / "docs/operations/backup.md"
 
 
-def lines() -> list[str]:
+def archive_blocks() -> list[str]:
+    """The page's shell blocks, except those for S3, which test_disaster_recovery.py runs."""
     blocks = re.findall(r"^```sh\n(.*?)^```", PAGE.read_text("utf-8"), flags=re.M | re.S)
-    return [line for block in blocks for line in block.splitlines()]
+    return [block for block in blocks if "s3://" not in block]
+
+
+def lines() -> list[str]:
+    return [line for block in archive_blocks() for line in block.splitlines()]
 
 
 class Machine:

@@ -1,4 +1,4 @@
-"""The disaster recovery drills, with the commands of docs/operations/backup.md and backup.md."""
+"""The disaster recovery drills, with the commands of docs/operations/backup.md."""
 
 import re
 import select
@@ -43,11 +43,16 @@ class StallingProxy(socketserver.ThreadingTCPServer):
                 (server if source is client else client).sendall(data)
 
 
-def manual(heading, folder, name="s3-backups.md"):
-    """The lines of a section's code blocks, with the test's bucket and directory."""
-    page = (ROOT / "docs/operations" / name).read_text("utf-8")
-    section = page.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
-    code = "".join(re.findall(r"^```\w+\n(.*?)^```", section, flags=re.M | re.S))
+def manual(heading, folder, without=None):
+    """The lines of a section's code blocks, with the test's bucket and directory.
+
+    Blocks that contain `without` are for the other type of backup.
+    """
+    page = (ROOT / "docs/operations/backup.md").read_text("utf-8")
+    level, rest = re.search(rf"^(#+) {heading}\n(.*)", page, flags=re.M | re.S).groups()
+    section = re.split(rf"^#{{2,{len(level)}}} ", rest, flags=re.M)[0]
+    blocks = re.findall(r"^```\w+\n(.*?)^```", section, flags=re.M | re.S)
+    code = "".join(block for block in blocks if without is None or without not in block)
     return code.replace("hexhub-backups", BUCKET).replace("/etc/hexhub", str(folder)).splitlines()
 
 
@@ -136,7 +141,9 @@ def test_a_lock_file_installs_after_the_loss_of_all_nodes_and_their_storage(tmp_
         assert storage.checksums() == set()
         for each in cluster:  # the root secret was lost with the machines
             each.environment["SECRET_KEY_BASE"] = "n" * 64
-        follow(node, manual("Disaster recovery", tmp_path), others)
+        stop, *steps = manual("Disaster recovery", tmp_path, without="hub.tar.gz")
+        assert stop == "systemctl stop hexhub"  # the nodes are dead already
+        follow(node, steps, others)
         cluster.wait_until_healthy()
 
         shutil.rmtree(project / "deps")
@@ -188,7 +195,7 @@ def test_nodes_that_formed_an_empty_hub_join_the_restored_one(tmp_path):
         assert node.try_command("takeover").code == node.try_command("backup", "run").code == 5
         assert set(backups.glob("*.tar.gz")) == files
 
-        steps = manual("Disaster recovery", tmp_path, "backup.md")
+        steps = manual("Disaster recovery", tmp_path, without="s3://")
         follow(node, [line.replace("/backup/hub.tar.gz", str(backups)) for line in steps])
 
         until(lambda: node.healthy_among(3), "the other nodes have joined")

@@ -14,6 +14,7 @@ import subprocess
 import pytest
 
 from tests.end_to_end.clean import blocks
+from tests.end_to_end.test_backup import archive_blocks
 from tests.hexhub.packages import package
 from tests.programs import require
 from tests.support.debian_machine import HOST, debian_machine, require_namespaces
@@ -44,6 +45,12 @@ def whole_page(name):
     return re.findall(r"^```sh\n(.*?)^```", read_page(name), re.M | re.S)
 
 
+def installation():
+    """The blocks that lead from an empty machine to a CI key."""
+    accounts = "## Create an administrator, an organization and a CI key"
+    return section("production.md", "## Install") + section("production.md", accounts)
+
+
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
     """The wheel, the constraints, and the packages that the offline instructions collect."""
@@ -69,8 +76,8 @@ def hub(shared, tmp_path_factory):
     with debian_machine(tmp_path_factory.mktemp("layers"), shared) as machine:
         index = "[global]\\nno-index = true\\nfind-links = /run/shared/packages\\n"
         machine.run(f"printf '{index}' > /etc/pip.conf\n{NO_UPSTREAM}")
-        install, *others = whole_page("production.md")
-        machine.installed = machine.run(install)
+        others = [block for block in whole_page("production.md") if block not in installation()]
+        machine.installed = machine.run("".join(installation()))
         machine.key = machine.installed.stdout.splitlines()[-1]
         machine.reports = [machine.run(block).stdout for block in others]
         machine.run(
@@ -97,7 +104,7 @@ def anonymous_status(machine):
 
 
 def test_production_takes_at_most_ten_commands():
-    (install,) = section("production.md", "## Install")
+    install = "".join(installation())
     assert len(install.splitlines()) <= 10
     assert not re.search(r"[;&|]|\$\(", install)
 
@@ -116,7 +123,10 @@ def test_production_page(hub):
         "--data-binary @public.tar localhost:4000/api/publish"
     )
     assert "quota" in refusal.stdout
-    assert "none are scheduled" not in hub.reports[-1]
+    *_, drill, doctor = hub.reports
+    assert "acme" in drill
+    assert "0 damaged" in drill
+    assert "none are scheduled" not in doctor
     assert f"URL='https://{HOST}'" in hub.run("hexhub doctor client").stdout
     hub.run("until ls /var/backups/hexhub/hexhub-*Z.tar.gz; do sleep 0.2; done")
     verify = "hexhub backup verify /var/backups/hexhub --passphrase-file /etc/hexhub/passphrase"
@@ -156,7 +166,7 @@ def test_rotation_resumes_on_a_stopped_service_whose_secret_root_owns(hub):
 
 def test_backup_page(hub):
     fingerprint = hub.run("hexhub public-key --fingerprint").stdout
-    create, *recover = whole_page("backup.md")
+    create, *recover = archive_blocks()
     hub.run(f"rm -rf /backup\n{create}hexhub org create later --admin mara")
     outputs = [hub.run(block) for block in recover]
     assert "warning" not in outputs[0].stderr
@@ -234,7 +244,7 @@ def test_offline_installation_and_recovery_on_a_new_machine(hub, shared, tmp_pat
             "/opt/hexhub/bin/hexhub service install --no-start\n"
             "rm -r /var/lib/hexhub /srv/hub /etc/hexhub/hexhub.toml; hexhub config init"
         )
-        _, *recover = whole_page("backup.md")
+        _, *recover = archive_blocks()
         outputs = [machine.run(block) for block in recover]
         assert "ANONYMOUS_READ is true, which allows more than false" in outputs[0].stderr
         assert_serves(machine, hub.key, "localhost:4100")
