@@ -17,7 +17,7 @@ from tests.support.own_network import own_network
 from tests.support.polling import until
 
 PAGE = (ROOT / "docs" / "operations" / "cluster.md").read_text("utf-8")
-ON_ONE_MACHINE, ON_THREE = (text for _, text in blocks(PAGE, "## Create a cluster"))
+ON_THREE, ON_ONE_MACHINE = (text for _, text in blocks(PAGE, "## Create a cluster"))
 ((_, GROW),) = blocks(PAGE, "## Add nodes")
 SETTINGS = {"UPSTREAM_ENABLED": "false"}
 
