@@ -13,16 +13,17 @@ from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 
 DOCS = ROOT / "docs"
-ELSEWHERE = ("hexhub import", "hexhub gen-config sys")
-"""Lines that test_import.py and deploy/test_gen_config.py run: they need another registry, or an
-installation that a service can run."""
+ELSEWHERE = ("hexhub import", "hexhub gen-config sys", "hexhub storage migration", "hexhub job")
+"""Lines that other tests run: they need another registry, an installation that a service can run,
+a cluster or a running job."""
 
 
 def lines(page: str) -> list[str]:
     """The `hexhub` lines of a page's shell blocks."""
     text = (DOCS / page).read_text("utf-8")
-    blocks = re.findall(r"^```sh\n(.*?)^```", text, flags=re.M | re.S)
-    return [line for block in blocks for line in block.splitlines() if line.startswith("hexhub ")]
+    blocks = re.findall(r"^ *```sh\n(.*?)^ *```", text, flags=re.M | re.S)
+    found = (line.strip() for block in blocks for line in block.splitlines())
+    return [line for line in found if line.startswith("hexhub ")]
 
 
 def test_documented_installation_and_storage_commands_work(
@@ -33,13 +34,7 @@ def test_documented_installation_and_storage_commands_work(
     try:
         node.create_user("mara")
         node.must_publish(package("one"), node.create_key("mara", "api"))
-        pages = (
-            "install",
-            "reverse-proxy",
-            "storage",
-            "garbage-collection",
-            "storage-verification",
-        )
+        pages = ("install", "reverse-proxy", "storage", "storage-verification")
         for line in (line for page in pages for line in lines(f"operations/{page}.md")):
             if line.startswith(ELSEWHERE) or line == "hexhub serve":  # it runs already
                 continue

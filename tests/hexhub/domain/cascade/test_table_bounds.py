@@ -17,8 +17,11 @@ def declared(kind):
     ]
 
 
-def first_column(page):
-    return set(re.findall(r"^\| `(\w+)` \|", (ROOT / page).read_text(), re.MULTILINE))
+def first_column(page, heading=None):
+    text = (ROOT / page).read_text()
+    if heading:
+        text = text.partition(f"# {heading}\n")[2].partition("\n#")[0]
+    return set(re.findall(r"^\| `(\w+)` \|", text, re.MULTILINE))
 
 
 def test_every_table_declares_exactly_one_bound():
@@ -33,7 +36,7 @@ def test_expiring_tables_name_a_background_task():
 
 def test_the_manual_lists_the_tables_that_nothing_prunes():
     growing = {schema.of(table).name for table, _ in declared(Accumulates)}
-    assert growing == first_column("docs/operations/storage.md")
+    assert growing == first_column("docs/operations/storage.md", "Tables that grow")
 
 
 def test_rows_that_are_bounded_by_a_parent_are_deleted_with_it():
