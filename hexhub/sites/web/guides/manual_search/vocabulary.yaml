@@ -379,7 +379,9 @@ topics:
     exempt, curation, restrict upstream packages, block version, block retired packages, block CVE,
     pin versions, unblock, firewall for packages, compromised package, bad version, new packages
   performance: >-
-    benchmarks, throughput, memory, CPU, slow, capacity, how many requests, load test, scale, sizing
+    throughput, memory, CPU, slow, capacity, how many requests, scale, sizing
+  contributing/benchmarks: load test, measurement method, requests per second
+  events: webhook payload, event types
   organizations#roles-and-permissions-rbac: >-
     access control, who can publish, restrict access, admin, administrator, maintainer,
     per-package access, key permissions, least privilege, 403 forbidden, not authorized,
@@ -449,10 +451,6 @@ topics:
   operations/docker: >-
     Docker Compose, docker run, image, volume, run locally, Docker Hub, official image, demo,
     persistent data, read-only file system
-  operations/production#first-day-as-an-operator: >-
-    getting started, initial setup, first administrator, administrator account, essential settings,
-    set up the hub, anonymous access, onboard a team, private hub, require a key to download,
-    recommended setup, small team, admin UI, admin panel, administration pages
   operations/storage-verification#garbage-collection: GC, sweep, reclaim disk space, unreferenced objects, orphaned files
   operations/install: >-
     quick start, system requirements, install the CLI, pip, pipx, uv, systemd service, Linux, macOS,
@@ -483,7 +481,10 @@ topics:
   operations/ownership: takeover, claim, restore drill, stale copy, second writer
   operations/production: >-
     Ubuntu, Linux, systemd, VPS, EC2, bare metal, Caddy, automatic certificate, run in production,
-    cloud VM, Hetzner, DigitalOcean
+    cloud VM, Hetzner, DigitalOcean,
+    getting started, initial setup, first administrator, administrator account, essential settings,
+    set up the hub, anonymous access, onboard a team, private hub, require a key to download,
+    recommended setup, small team, admin UI, admin panel, administration pages
   operations/production#production-checklist: >-
     hardening, security, secure, best practices, go live, production ready, going live,
     secure by default, expose to the internet, security review, threat model
@@ -522,6 +523,8 @@ page_weights:
   cli: 0.55
   configuration: 0.85
   performance: 0.8
+  events: 0.7
+  contributing/benchmarks: 0.6
   operations/background-tasks: 0.7
   operations/ownership: 0.9
   operations/remote-administration#remote-commands-nodes-jobs-and-file-transfers: 0.75
