@@ -390,9 +390,11 @@ topics:
     grant administrator role, who can delete, access to a single package
   vulnerability-gate#projects-and-sboms: >-
     upload lock file, which applications use a package, reverse dependencies,
-    affected by vulnerability, impact, inventory, alerts, track dependencies, SBOM, CycloneDX, SPDX,
-    export dependency list, Dependency-Track, vulnerability alerts, new vulnerabilities,
-    package usage, consumers, outdated dependencies, which packages depend on, license report
+    affected by vulnerability, impact, inventory, alerts, track dependencies,
+    vulnerability alerts, new vulnerabilities,
+    package usage, consumers, outdated dependencies, which packages depend on
+  vulnerability-gate#software-bill-of-materials-sbom: >-
+    CycloneDX, SPDX, export dependency list, Dependency-Track, license report
   rate-limits: >-
     429, rate limit exceeded, block IP address, IP allowlist, exempt network, CIDR, failed sign-in
     attempts, abuse, DDoS
