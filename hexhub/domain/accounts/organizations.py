@@ -194,9 +194,8 @@ def set_role(
     validation.check({"role": _role_problem(role)})
     effective = memberships.set_manual_role(tx, name, user.username, str(role))
     changed = msgspec.structs.replace(member, role=str(effective))
-    if changed == member:
-        tx.mark_revocation()  # may repeat a demotion
-    else:
+    tx.mark_revocation()
+    if changed != member:
         audit_membership(
             tx, origin, "organization.member.role", organization, user, changed.role, now
         )

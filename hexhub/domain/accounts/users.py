@@ -144,6 +144,7 @@ def set_admin(tx: Transaction, origin: Origin, username: str, admin: bool, now: 
 
     Raises Invalid when revoking it from the last administrator, or if it comes only from a group.
     """
+    tx.mark_revocation()
     before = find(tx, username)
     by_group = tx.get(GroupRole, HUB, before.username) is not None and before.admin
     if not admin and by_group and memberships.manual_role(tx, HUB, before.username) is None:

@@ -130,6 +130,7 @@ def grant(
     tx: Transaction, origin: Origin, owner: str, name: str, requested: object, now: datetime
 ) -> Key:
     """Add a permission to a key. Raises NotFound, Invalid, Forbidden."""
+    tx.mark_revocation()
     key = find(tx, owner, name, now)
     (given,) = key_permissions.parse_requested(tx, owner, [requested])
     key_permissions.require_grantable(tx, origin, owner, [given])

@@ -4,7 +4,8 @@ The store applies these rules to every transaction. A transaction that matches i
 after no cluster member can still authorize with the old rows, whichever handler started it. Request
 handlers therefore never choose. A domain function calls `Transaction.mark_revocation` if its
 revocation is not visible in these tables, or if repeating it succeeds without a change: the first
-attempt may have committed without being confirmed.
+attempt may have committed without being confirmed. Changes of a role, an ownership or a key's
+permissions wait in both directions, because a script may use the new access at a read replica next.
 """
 
 from __future__ import annotations

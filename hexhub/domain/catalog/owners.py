@@ -76,8 +76,7 @@ def put(
         for owner in others:
             tx.delete(owner)
     owner = Owner(repository=repository, package=name, username=username, level=wanted)
-    if owner == current:
-        tx.mark_revocation()  # may repeat a demotion or a transfer
+    tx.mark_revocation()
     tx.put(owner)
     action = "owner.transfer" if transfer else "owner.add"
     _audit(tx, origin, action, package, owner, former, now)

@@ -15,19 +15,18 @@ from aiohttp.web import StreamResponse
 from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core import audit
-from hexhub.errors import BadRequest, Forbidden, HubError
+from hexhub.errors import Forbidden, HubError
 from hexhub.http import auth, bodies, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler, Pipeline, Route
 from hexhub.sites.operator import remote_execution
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, require_unrevoked
 from hexhub.sites.operator.specs import (
-    BYTES,
     ECHOED_LENGTH_MAX,
-    JSON,
     Spec,
     check_parameters,
     spec_of,
+    wrong_content_type,
 )
 from hexhub.sites.shared import admin_networks
 
@@ -74,8 +73,7 @@ async def _read_parameters(call: Call, spec: Spec) -> None:
     """Parse the body and check the declared types. Raises BadRequest, Invalid, TooLarge."""
     request = call.request
     if request.body_exists and bodies.kind(request) != (None if spec.upload else "json"):
-        # Ignoring the body would also ignore its `dry_run`.
-        raise BadRequest(f"Send the body with Content-Type: {BYTES if spec.upload else JSON}.")
+        raise wrong_content_type(spec)
     call.body = await bodies.parse(request, bodies.PARSED_SIZE_MAX, strict=True)
     if request.body_exists and not spec.upload:
         require_unrevoked(call)

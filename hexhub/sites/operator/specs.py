@@ -21,9 +21,9 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.core import validation
-from hexhub.errors import Invalid
+from hexhub.errors import BadRequest, Invalid
 from hexhub.formats.spelling import suggestion
-from hexhub.http import parameters
+from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.sites.operator import shapes, standard_names
@@ -122,13 +122,24 @@ def is_required(kind: object) -> bool:
 def check_parameters(call: Call) -> None:
     """Validate a request against its route's declaration. Raises BadRequest, Invalid."""
     spec = spec_of(call.route.handler)
+    if call.request.body_exists and not spec.upload and bodies.kind(call.request) is None:
+        raise wrong_content_type(spec)
     parameters.reject_unsupported_dry_run(call)
     if not spec.checks_unknown_fields:
         _reject_unknown_fields(call, spec)
+    # Other unknown query parameters are ignored, as in every release.
+    if flags := [name for name, kind in spec.body.items() if kind is bool]:
+        known = (*spec.body, *spec.query, *parameters.DRY_RUN)
+        parameters.reject_near_misses(call, *flags, known=known)
     validation.check(
         {name: _problem(call.body.get(name), kind) for name, kind in spec.body.items()}
         | {name: _problem(call.query.get(name), kind) for name, kind in spec.query.items()}
     )
+
+
+def wrong_content_type(spec: Spec) -> BadRequest:
+    """Return the error for a body that cannot be read. Ignoring it would ignore its `dry_run`."""
+    return BadRequest(f"Send the body with Content-Type: {BYTES if spec.upload else JSON}.")
 
 
 def _reject_unknown_fields(call: Call, spec: Spec) -> None:

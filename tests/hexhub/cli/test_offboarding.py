@@ -14,7 +14,7 @@ from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import audit, scim_token
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
-from hexhub.domain.operations import networks
+from hexhub.domain.operations import networks, notices
 from hexhub.domain.sso import group_roles
 from hexhub.mail.text import render_email
 from hexhub.schema import AuditRecord, Delivery, Hook, Invitation, Mail, StagedRelease
@@ -153,16 +153,18 @@ async def test_the_command_and_the_page_list_a_users_access(node):
     assert (await browser.open("/admin/users/unknown/access")).status == 404
 
 
-async def test_a_plain_transaction_waits_exactly_when_it_revokes(node):
+async def test_a_plain_transaction_waits_exactly_when_it_changes_access(node):
     store, waits = node.hub.hub.store, []
     store.on_revoked = waits.append
     for expected, *change in (
         (1, organizations.set_role, "acme", "vera", "read"),
         (1, organizations.set_role, "acme", "vera", "read"),
-        (0, organizations.set_role, "acme", "vera", "write"),
-        (0, users.set_admin, "vera", True),
+        (1, organizations.set_role, "acme", "vera", "write"),
+        (1, users.set_admin, "vera", True),
         (1, users.set_admin, "vera", False),
-        (0, keys.grant, "org:acme", "<b>ci", {"domain": "api"}),
+        (1, keys.grant, "org:acme", "<b>ci", {"domain": "api"}),
+        (0, notices.put, "Maintenance at noon", "warn"),
+        (0, users.enable, "vera"),
         (1, keys.withdraw, "org:acme", "<b>ci", {"domain": "api"}),
         (1, keys.revoke, "org:acme", "<b>ci"),
         (1, organizations.remove_member, "acme", "vera"),

@@ -8,7 +8,7 @@ from hexhub.local import control_socket
 from hexhub.schema import AuditRecord
 from hexhub.sites import operator
 from hexhub.sites.operator.pipeline import LOCAL
-from hexhub.sites.operator.specs import is_required, spec_of
+from hexhub.sites.operator.specs import JSON, is_required, spec_of
 from tests.hexhub.cli.commands import operated
 
 
@@ -50,6 +50,13 @@ async def test_both_transports_reject_what_a_declaration_excludes(tmp_path):
                                 route.method, f"/api/admin{path}", json=body
                             )
                             assert (remote.status, remote.value) == (status, value), case
-                response = await local.post("http://hub/users/mara/admin", json=[{"admin": False}])
-                assert response.status == 400
+                for query, body, content_type in (
+                    ("", b'[{"admin": false}]', JSON),
+                    ("", b'{"admin": false}', "text/plain"),
+                    ("?admn=false", b"{}", JSON),
+                ):
+                    path = f"/users/mara/admin{query}"
+                    sent = {"data": body, "headers": {"Content-Type": content_type}}
+                    assert (await local.post(f"http://hub{path}", **sent)).status == 400
+                    assert (await root.request("POST", f"/api/admin{path}", **sent)).status == 400
         assert count_records() == before
