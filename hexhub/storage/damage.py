@@ -23,7 +23,7 @@ class Damage:
     def __len__(self) -> int:
         return len(self._problems)
 
-    def __contains__(self, checksum: bytes) -> bool:
+    def __contains__(self, checksum: object) -> bool:
         return checksum in self._problems
 
     @property

@@ -10,7 +10,7 @@ from datetime import datetime
 import structlog
 
 from hexhub.errors import NotFound, StorageFull, StorageReadOnly
-from hexhub.storage import Blob, Spooled
+from hexhub.storage import Blob, Spooled, eviction
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.local import LocalStorage
@@ -57,15 +57,18 @@ class HybridStorage:
 
     async def unpin(self, *, damaged: Container[bytes]) -> None:
         """Allow the eviction of all objects but `damaged`, which a scan of the bucket reported."""
-        evictable = {each for each in self._pinned if each not in damaged}
-        has_replaced_data = await asyncio.to_thread(self.has_replaced_data)
-        if evictable and has_replaced_data:
-            # The scan covers only the objects that this hub references.
-            evictable = {each async for each, _, _ in self.bucket.names() if each in evictable}
+        pinned = list(self._pinned)
+        # The scan covers only the objects that this hub references.
+        find_missing = self._unlisted if await asyncio.to_thread(self.has_replaced_data) else None
+        evictable = await eviction.evictable(pinned, damaged, find_missing)
         for checksum in [each for each in reversed(self._pinned) if each in evictable]:
             self._mark_used(checksum, self._pinned.pop(checksum))
             self._used.move_to_end(checksum, last=False)
         await self._evict()
+
+    async def _unlisted(self, checksums: list[bytes]) -> set[bytes]:
+        wanted = set(checksums)
+        return wanted - {each async for each, _, _ in self.bucket.names() if each in wanted}
 
     @property
     def damaged(self) -> int:
@@ -168,7 +171,7 @@ class HybridStorage:
         while self._size > self.size_max and self._used and self.may_evict():
             checksum, size = self._used.popitem(last=False)
             self._size -= size
-            if checksum in self.damage:  # the repair of the bucket needs this copy
+            if not await eviction.evictable([checksum], self.damage, None):
                 self._pinned[checksum] = size
                 continue
             try:

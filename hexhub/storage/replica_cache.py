@@ -10,15 +10,16 @@ from __future__ import annotations
 
 import shutil
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from hexhub.clock import Clock
 from hexhub.errors import NotFound
 from hexhub.storage import Spooled
+from hexhub.storage.eviction import FindMissing, evictable
 from hexhub.storage.local import Damaged, LocalBlob, LocalStorage
 
 DIRECTORY = "replica-cache"
@@ -27,8 +28,6 @@ IN_USE_S = 10.0
 EVICTION_BATCH = 2000
 FREE_BYTES_MIN = 512 << 20
 """The cache shares its disk with the Raft log, and a node exits if that disk fills."""
-
-FindMissing: TypeAlias = Callable[[list[bytes]], Awaitable[Iterable[bytes]]]
 
 _bulk: ContextVar[bool] = ContextVar("bulk_reads", default=False)
 
@@ -97,18 +96,17 @@ class ReplicaCache(LocalStorage):
             self._forget(checksum)
         return deleted
 
-    async def evict(self, size_max: int, missing_at_origin: FindMissing) -> None:
-        """Delete the least recently used objects above `size_max` bytes, or on a nearly full disk.
-
-        An object that its origin lacks is retained, because this may be the last copy.
-        """
+    async def evict(
+        self, size_max: int, missing_at_origin: FindMissing, damaged: Container[bytes] = ()
+    ) -> None:
+        """Delete the least recently used objects above `size_max` bytes, or on a nearly full disk."""
         if not self._entries:
             return
         free = (await self._run(shutil.disk_usage, self._folder)).free
         size_max = min(size_max, self.size + free - FREE_BYTES_MIN)
         retained: set[bytes] = set()
         while candidates := self._eviction_candidates(size_max, retained):
-            retained.update(await missing_at_origin(list(candidates)))
+            retained |= candidates.keys() - await evictable(candidates, damaged, missing_at_origin)
             for checksum, entry in candidates.items():
                 if checksum not in retained and self._entries.get(checksum) is entry:
                     await self.erase(checksum)

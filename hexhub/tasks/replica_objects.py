@@ -47,9 +47,11 @@ async def evict(storage: Storage, cache: ReplicaCache, size_max: int | None) -> 
     with suppress(Unavailable):
         if peers and not peers.on_demand:
             await cache.evict(0, peers.missing)  # backfill copies these into STORAGE_PATH
+        elif peers and size_max is not None:
+            await cache.evict(size_max, peers.missing_on_quorum)
         elif size_max is not None:
-            missing_at_origin = peers.missing_on_quorum if peers else backend_of(storage).missing
-            await cache.evict(size_max, missing_at_origin)
+            bucket = backend_of(storage)
+            await cache.evict(size_max, bucket.missing, bucket.damage)
 
 
 async def sweep(node: Node, cache: ReplicaCache, timings: Timings) -> None:
