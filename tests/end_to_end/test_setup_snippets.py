@@ -103,7 +103,7 @@ def reader(
 @pytest.mark.parametrize(
     ("path", "label"),
     [
-        ("/help/start", "Fetch a private"),
+        ("/help/start", "Set up your laptop"),
         ("/help/mirror", "Merged repository"),
         ("/setup", "mix, Laptop: Run once"),
     ],
@@ -121,7 +121,7 @@ def test_public_packages_are_fetched_and_checked(reader: Reader, path: str, labe
 
 @pytest.mark.parametrize(
     ("path", "label"),
-    [("/setup", "One private"), ("/help/start", "Fetch a private"), ("/help/private", "")],
+    [("/setup", "One private"), ("/help/start", "Set up your laptop"), ("/help/private", "")],
 )
 def test_private_packages_are_fetched(reader: Reader, path: str, label: str) -> None:
     name = f"private{path.replace('/', '-')}"

@@ -24,6 +24,11 @@ async def page(hub: TestHub, path: str) -> str:
     return re.sub("<[^>]+>", "", answer.body.decode())
 
 
+async def commands(hub: TestHub, path: str) -> str:
+    """The page's snippets. Its prose describes both open and closed hubs."""
+    return "\n".join(setup_page.blocks((await Browser(hub).get(path)).text).values())
+
+
 async def test_a_closed_hub_does_not_offer_a_mirror_that_finds_nothing(tmp_path: Path) -> None:
     """Mix shows the address in HEX_MIRROR no key."""
     async with hubs.running(tmp_path, anonymous_read="false") as hub:
@@ -32,11 +37,13 @@ async def test_a_closed_hub_does_not_offer_a_mirror_that_finds_nothing(tmp_path:
             for name in ("mirror", "mirror-rebar3", "mirror-docker"):
                 assert setup_snippets.snippet(name, hub.hub).splitlines()[0] not in shown
             assert "HUB_KEY=KEY" in shown
-            assert "set hexpm --auth-key" in shown
+            assert "set hexpm --auth-key" in await commands(hub, path)
 
 
 async def test_an_open_hub_needs_no_key(hub: TestHub) -> None:
-    assert "--auth-key" not in await page(hub, "/help/start?repository=hexpm")
+    shown = await commands(hub, "/help/start?repository=hexpm")
+    assert "mix local.hex" in shown
+    assert "--auth-key" not in shown
 
 
 @pytest.mark.parametrize("template", text.template_names())
@@ -84,7 +91,7 @@ async def test_the_generated_key_reads_exactly_the_organizations_in_the_setup(hu
 async def test_the_manual_has_the_same_setup_as_the_page(hub):
     browser = await signed_in(hub)
     setup = setup_page.block((await browser.get("/setup")).text, "mix, Laptop: Run once")
-    assert setup_page.block((await browser.get("/help/start")).text, "Fetch a private") == setup
+    assert setup_page.block((await browser.get("/help/start")).text, "Set up your laptop") == setup
 
 
 @pytest.mark.parametrize(
