@@ -270,7 +270,13 @@ async def test_a_failed_transfer_is_retried(behind, monkeypatch, fault, pieces):
         else:
             full.setattr("cluster.settings.NodeSettings.room", lambda self, size=0: bool(freed))
         c = await start()
-        await eventually(lambda: "space" in c.integrity.transfer_failure)
+        await eventually(
+            lambda: "space" in c.integrity.transfer_failure,
+            lambda: (
+                f"a failed transfer; receiving: {c.raft.snapshots.moving}, "
+                f"sending: {a.raft.snapshots.sending}, {c.status()}, {a.status()}"
+            ),
+        )
     freed.append(True)
     await a.store.transact(put, Note(shelf="later", title="t"))
     await eventually(lambda: get(c, Note, "later", "t") is not None)
