@@ -1,7 +1,7 @@
 """Handles every request: parse, find the route, run its site's pipeline, respond, log, count.
 
-The order is a contract (docs/contributing/protocol/api.md#order-of-checks): bodies are decoded before routes are
-looked up.
+The order is a contract (docs/contributing/protocol/api.md#order-of-checks): bodies are decoded
+before routes are looked up.
 """
 
 from __future__ import annotations

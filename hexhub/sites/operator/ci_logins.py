@@ -14,6 +14,8 @@ from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
+LOGIN = "{login: str, username: str, pinned_id: str|null, created_by: str, created_at: time}"
+
 PATH = "/issuers/{name}/logins"
 
 
@@ -28,11 +30,7 @@ def _serialize(row: CiLogin) -> dict[str, object]:
 
 
 @routes.get(PATH, allow=READ)
-@Spec(
-    returns="""[{login: str, username: str, pinned_id: str|null, created_by: str,
-    created_at: time}]""",
-    paginated=True,
-)
+@Spec(returns=[LOGIN], paginated=True)
 async def list_logins(call: Call) -> StreamResponse:
     """List the logins of a CI provider that are mapped to accounts."""
     with call.hub.store.view() as view:
@@ -40,10 +38,7 @@ async def list_logins(call: Call) -> StreamResponse:
 
 
 @routes.post(PATH, allow=WRITE)
-@Spec(
-    returns="{login: str, username: str, pinned_id: str|null, created_by: str, created_at: time}",
-    status=201,
-)
+@Spec(returns=LOGIN, status=201)
 async def map_login(call: Call, *, login: str, username: str) -> object:
     """Map a CI login to an account, which then cannot approve the releases of its runs."""
     row = await call.hub.store.transact(
@@ -53,7 +48,7 @@ async def map_login(call: Call, *, login: str, username: str) -> object:
 
 
 @routes.delete(PATH + "/{login}", allow=WRITE)
-@Spec(returns="{login: str, username: str, pinned_id: str|null, created_by: str, created_at: time}")
+@Spec(returns=LOGIN)
 async def unmap_login(call: Call) -> object:
     """Remove the mapping of a CI login."""
     row = await call.hub.store.transact(

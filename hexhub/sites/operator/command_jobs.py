@@ -21,10 +21,9 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler
 from hexhub.schema import Job
-from hexhub.sites.operator import shapes, standard_names
-from hexhub.sites.operator.jobs import JOB, describe_job
+from hexhub.sites.operator.jobs import describe_job, show_job
 from hexhub.sites.operator.pipeline import READ, operator_origin
-from hexhub.sites.operator.specs import json_response
+from hexhub.sites.operator.specs import json_response, spec_of
 from hexhub.tasks.jobs import Progress
 
 
@@ -69,10 +68,8 @@ async def run(call: Call, behavior: Behavior, handler: Handler) -> StreamRespons
             reading.cancel()
 
 
-async def _accepted(call: Call, job: Job) -> Response:
-    aliases = shapes.aliases_of(JOB)
-    body = await standard_names.add_to_json(msgspec.json.encode(describe_job(call, job)), aliases)
-    response = json_response(msgspec.Raw(body), 202)
+async def _accepted(call: Call, job: Job) -> StreamResponse:
+    response = await spec_of(show_job).respond(json_response(describe_job(call, job), 202))
     response.headers[JOB_HEADER] = job.id
     response.headers["Location"] = f"{ADMIN_API}/jobs/{job.id}/result"
     return response

@@ -68,7 +68,7 @@ class Spec:
         @wraps(function)
         async def handler(call: Call) -> StreamResponse:
             arguments = {each.name: spec._argument(call, each) for each in declared}
-            return await spec._respond(await function(call, **arguments))
+            return await spec.respond(await function(call, **arguments))
 
         _specs[handler] = spec
         return parameters.supports_dry_run(handler) if spec.has_dry_run else handler
@@ -83,7 +83,8 @@ class Spec:
             return parameters.flag(call, name, default=parameter.default is True)
         return values.get(name)
 
-    async def _respond(self, result: object) -> StreamResponse:
+    async def respond(self, result: object) -> StreamResponse:
+        """Encode a JSON value, and add the standard names to a successful response."""
         if not isinstance(result, StreamResponse):
             result = json_response(result, self.status)
         if result.status < 300 and isinstance(result, Response) and self._aliases:

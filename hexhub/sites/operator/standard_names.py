@@ -1,4 +1,4 @@
-"""Adds standard field names beside the deprecated ones in operator responses (see `shapes`)."""
+"""Adds the standard name of each deprecated field to an operator response (see `shapes`)."""
 
 from __future__ import annotations
 

@@ -44,6 +44,8 @@ async def _pipeline(call: Call, handler: Handler) -> StreamResponse:
 
 routes = Routes(_pipeline)
 
+MIGRATION = """{state: str, target: str|null, started_at: time|null, total: int|null,
+    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
 STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [object],
     problem: str|null, needs_restore: bool, diverged: bool, detached: bool, halted: str|null,
     damaged: int, missing: int}"""
@@ -157,10 +159,7 @@ async def sharing(call: Call) -> object:
 
 
 @routes.get("/storage/migration", allow=READ)
-@Spec(
-    returns="""{state: str, target: str|null, started_at: time|null, total: int|null,
-    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
-)
+@Spec(returns=MIGRATION)
 async def migration_status(call: Call) -> object:
     """The state of the migration between local and S3 storage, and each member's storage."""
     migration = call.hub.files.migration
@@ -170,10 +169,7 @@ async def migration_status(call: Call) -> object:
 
 
 @routes.post("/storage/migration/start", allow=WRITE)
-@Spec(
-    returns="""{state: str, target: str|null, started_at: time|null, total: int|null,
-    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
-)
+@Spec(returns=MIGRATION)
 async def start_migration(call: Call, *, to: Literal["local", "s3"]) -> StreamResponse:
     """Write to both local and S3 storage, and copy the existing objects in the background."""
     await _migration(call.hub).start(operator_origin(call), to, call.now)
@@ -181,10 +177,7 @@ async def start_migration(call: Call, *, to: Literal["local", "s3"]) -> StreamRe
 
 
 @routes.post("/storage/migration/finish", allow=WRITE)
-@Spec(
-    returns="""{state: str, target: str|null, started_at: time|null, total: int|null,
-    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
-)
+@Spec(returns=MIGRATION)
 async def finish_migration(call: Call, *, force: bool) -> StreamResponse:
     """Verify the new storage in the background, then stop writing to the old one."""
     await _migration(call.hub).end(operator_origin(call), call.now, cancel=False, force=force)
@@ -192,10 +185,7 @@ async def finish_migration(call: Call, *, force: bool) -> StreamResponse:
 
 
 @routes.post("/storage/migration/cancel", allow=WRITE)
-@Spec(
-    returns="""{state: str, target: str|null, started_at: time|null, total: int|null,
-    pending: int|null, waiting_for: str|null, missing: int, members: {'*': str|null}}"""
-)
+@Spec(returns=MIGRATION)
 async def cancel_migration(call: Call, *, force: bool) -> StreamResponse:
     """Verify the old storage in the background, then stop writing to the new one."""
     await _migration(call.hub).end(operator_origin(call), call.now, cancel=True, force=force)

@@ -14,25 +14,20 @@ from hexhub.tasks import table_integrity
 
 routes = Routes(operator_pipeline)
 
-
-@routes.get("/tables", allow=READ)
-@Spec(
-    returns="""{node: str, comparison: str, checked_at: time|null, index: int|null,
+TABLE_STATUS = """{node: str, comparison: str, checked_at: time|null, index: int|null,
     digests: {'*': str}, differing: [str], majority: bool, not_compared: {'*': str},
     damage: str|null, snapshot_transfer_error: str|null, rebuild: object|null}"""
-)
+
+
+@routes.get("/tables", allow=READ)
+@Spec(returns=TABLE_STATUS)
 async def show(call: Call) -> object:
     """The result of the last check of the tables that this node took part in."""
     return table_integrity.report(call.hub.node)
 
 
 @routes.post("/tables/check", allow=WRITE)
-@Spec(
-    returns="""{node: str, comparison: str, checked_at: time|null, index: int|null,
-    digests: {'*': str}, differing: [str], majority: bool, not_compared: {'*': str},
-    damage: str|null, snapshot_transfer_error: str|null, rebuild: object|null}""",
-    audit=True,
-)
+@Spec(returns=TABLE_STATUS, audit=True)
 async def check(call: Call) -> object:
     """Verify every member's tables, and compare their rows at one log index."""
     with suppress(Damaged):  # it is part of the report
