@@ -8,6 +8,7 @@ import shlex
 import msgspec
 import pytest
 
+from cluster import Transaction
 from hexhub.domain.accounts import organizations, pending_members, sessions, suspension, users
 from hexhub.domain.auth import keys
 from hexhub.domain.catalog import publishing_rules
@@ -17,7 +18,16 @@ from hexhub.domain.lifecycle import accounts
 from hexhub.domain.operations import networks, notices
 from hexhub.domain.sso import group_roles
 from hexhub.mail.text import render_email
-from hexhub.schema import AuditRecord, Delivery, Hook, Invitation, Mail, StagedRelease
+from hexhub.schema import (
+    AcceptedAdvisory,
+    AuditRecord,
+    Delivery,
+    Hook,
+    Identity,
+    Invitation,
+    Mail,
+    StagedRelease,
+)
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.governed import private_and_public
@@ -182,6 +192,38 @@ async def test_a_plain_transaction_waits_exactly_when_it_changes_access(node):
     for run in (store.transact, store.transact_in_thread, store.revoke):
         await run(lambda tx: tx.mark_revocation())
     assert len(waits) == 3
+
+
+async def test_a_lapsed_identity_and_a_withdrawn_acceptance_are_revocations(hub):
+    store, waits, now = hub.hub.store, [], hub.hub.now()
+    store.on_revoked = waits.append
+    identity = Identity(
+        id="1",
+        issuer="https://sso.example.org",
+        subject="1",
+        username="vera",
+        created_at=now,
+        signed_in_at=now,
+    )
+    acceptance = AcceptedAdvisory(
+        organization="acme",
+        project="",
+        advisory="CVE-1",
+        reason="unused",
+        expires_on="2030-01-02",
+        accepted_by="vera",
+        accepted_at=now,
+    )
+    for row, change in ((identity, {"lapsed_at": now}), (acceptance, {"expires_on": "2030-01-01"})):
+        waits.clear()
+        for expected, write, value in (
+            (0, Transaction.put, row),
+            (0, Transaction.put, row),
+            (1, Transaction.put, msgspec.structs.replace(row, **change)),
+            (2, Transaction.delete, row),
+        ):
+            await store.transact(write, value)
+            assert len(waits) == expected, (write, value)
 
 
 def test_handlers_do_not_decide_what_is_a_revocation():
