@@ -167,6 +167,7 @@ class Raft:
         core = self._core = Core(self, self.member, self.others, snapshots, state.applied[0])
         self.carrier = carrier(self) if carrier is not None else self._create_connections()
         snapshots.backlog, snapshots.park = self.carrier.backlog, core.park
+        snapshots.is_accepted = self.divergence.matching.__contains__
         if self.sole_voter:
             core.start_election()  # there is no other candidate
         core.addOnTickCallback(self._after_commands)
@@ -730,6 +731,7 @@ class Raft:
     def _advance_snapshot_transfers(self) -> None:
         """Continue sending a snapshot, and install one that has arrived completely."""
         if self.snapshots.sending:
+            self.snapshots.cancel_stalled(self._clock())
             if self.snapshots.refill():
                 self._wake()
             if self.snapshots.recipients & self.others:

@@ -22,7 +22,6 @@ BATCH_BYTES_MAX: Final = 256 << 10
 WINDOW_ENTRIES: Final = 1024
 WINDOW_BYTES: Final = 2 << 20
 """Flow control: no further batch is sent to a replica with this much unacknowledged."""
-STALLED_TRANSFER_SECONDS: Final = 30.0
 
 
 @dataclass(slots=True)
@@ -36,8 +35,8 @@ class _Progress:
     """The index and size of each unacknowledged entry."""
     in_flight_bytes: int = 0
     sent_at: float = float("-inf")
-    chunk_sent_at: float | None = None
-    """When the last snapshot chunk was sent; None unless a transfer is in progress."""
+    transferring: bool = False
+    """Whether a snapshot transfer has begun."""
 
 
 class ReplicaFeed:
@@ -80,7 +79,7 @@ class ReplicaFeed:
     def receive(self, member: str, response: Message) -> None:
         """Handle a replica's acknowledgment or rejection."""
         progress = self._progress.get(member)
-        if progress is None or response["term"] != self._term or progress.chunk_sent_at is not None:
+        if progress is None or response["term"] != self._term or progress.transferring:
             return
         # A former voter may have entries that are not committed yet.
         next_index = min(response["next_node_idx"], self._applied + 1)
@@ -117,16 +116,16 @@ class ReplicaFeed:
         return self._journal.read_entries(progress.next_index, count, BATCH_BYTES_MAX)
 
     def _send_snapshot(self, member: str, progress: _Progress) -> None:
+        if progress.transferring and member not in self._snapshots.recipients:
+            self.reset(member)  # the transfer was canceled
+            return
         while (chunk := self._snapshots.next_piece(Member(member))) is not None:
-            progress.chunk_sent_at = self._clock()
+            progress.transferring = True
             _, _, last = chunk
             if not self._append(member, progress, serialized=chunk) or last:
                 self.reset(member)  # the next probe finds out whether it was installed
                 return
-        since = progress.chunk_sent_at
-        if since is not None and self._clock() - since > STALLED_TRANSFER_SECONDS:
-            self.reset(member)
-        elif self._heartbeat_due(progress):
+        if self._heartbeat_due(progress):
             self._append(member, progress)
 
     def _heartbeat_due(self, progress: _Progress) -> bool:

@@ -41,6 +41,7 @@ WINDOW: Final = 64
 PIECES_PER_TICK: Final = 8
 """Keeps a tick short while a snapshot is sent."""
 RETRY_TRANSFER_SECONDS: Final = 3.0
+STALLED_TRANSFER_SECONDS: Final = 30.0
 
 
 class Meta(msgspec.Struct, frozen=True):
@@ -87,6 +88,7 @@ class _OutgoingTransfer:
     number: int = 0
     taken: int = 0
     sent_in_tick: int = 0
+    sent_at: float | None = None
 
     @property
     def must_wait(self) -> bool:
@@ -161,6 +163,8 @@ class Snapshots:
         """How many joining nodes copy the newest snapshot; the journal after it is kept for them.
         """
         self.backlog: Callable[[str], int] = lambda member: 0
+        self.is_accepted: Callable[[str], bool] = lambda member: True
+        """Whether messages to a member are sent. A dropped chunk would never be acknowledged."""
         self.park: Callable[[Any], None] = lambda node: None
         self.addresses: Callable[[], dict[str, tuple[str, int]]] = dict
         path.mkdir(parents=True, exist_ok=True)
@@ -286,6 +290,18 @@ class Snapshots:
             one.sent_in_tick = 0
         return more
 
+    def cancel_stalled(self, now: float) -> None:
+        """Drop transfers without progress, so that they start again. Call it before `refill`.
+
+        A receiver that discarded a whole window does not know that a transfer has begun.
+        """
+        for node, one in list(self._sending.items()):
+            if one.sent_in_tick or one.sent_at is None:
+                one.sent_at = now
+            elif now - one.sent_at > STALLED_TRANSFER_SECONDS:
+                log.warning("the snapshot transfer to %s has stalled and is canceled", node.id)
+                self.cancelTransmisstion(node)
+
     def record_progress(self, node: Any, transfer: bytes, number: int) -> None:
         """Note that a receiver has written a transfer up to this piece."""
         sending = self._sending.get(node)
@@ -301,7 +317,7 @@ class Snapshots:
 
     def next_piece(self, node: Any) -> tuple[bytes, bool, bool] | None:
         """Return (chunk, is first, is last) for a member, or None if nothing can be sent now."""
-        if self.backlog(str(node.id)) > BACKLOG_BYTES_MAX:
+        if not self.is_accepted(str(node.id)) or self.backlog(str(node.id)) > BACKLOG_BYTES_MAX:
             return None
         sending = self._sending.get(node)
         if sending is None:

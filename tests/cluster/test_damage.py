@@ -2,6 +2,8 @@
 
 import errno
 import hashlib
+import itertools
+import math
 import os
 import random
 import shutil
@@ -10,6 +12,7 @@ import msgspec
 import pytest
 
 from cluster import ClusterError, Damaged, damaged_tables, disk, file_check, restore, snapshots
+from cluster.divergence import Divergence
 from cluster.export import Exporter
 from tests.cluster.damage import PAGE, change_value, snapshot_file, state_file, zero_pages
 from tests.cluster.members import get
@@ -282,3 +285,38 @@ async def test_a_failed_transfer_is_retried(behind, monkeypatch, fault, pieces):
     await eventually(lambda: get(c, Note, "later", "t") is not None)
     assert_intact(c)
     assert not c.integrity.transfer_failure
+
+
+async def test_a_transfer_begins_after_the_histories_are_compared(behind, monkeypatch):
+    """Until then, the leader drops its own messages. On a slow link, that was a whole window."""
+    a, b, start = behind
+    monkeypatch.setattr(snapshots, "PIECE_BYTES", 256)
+    monkeypatch.setattr(snapshots, "STALLED_TRANSFER_SECONDS", math.inf)
+    real, pongs = Divergence.incoming, []
+
+    def with_late_pongs(self, member, message):
+        if message["type"] == "pong" and member not in (a.raft.member, b.raft.member):
+            pongs.append(member)
+            if len(pongs) <= 10:
+                return False
+        return real(self, member, message)
+
+    monkeypatch.setattr(Divergence, "incoming", with_late_pongs)
+    c = await start()
+    await eventually(lambda: get(c, Counter, "c") is not None)
+    assert_intact(c)
+
+
+async def test_a_transfer_that_the_receiver_never_saw_is_repeated(behind, monkeypatch):
+    _, _, start = behind
+    monkeypatch.setattr(snapshots, "PIECE_BYTES", 256)
+    monkeypatch.setattr(snapshots, "STALLED_TRANSFER_SECONDS", 0.5)
+    real, seen = snapshots.Snapshots.setTransmissionData, itertools.count()
+
+    def without_first_window(self, data):
+        return next(seen) > snapshots.WINDOW and real(self, data)
+
+    monkeypatch.setattr(snapshots.Snapshots, "setTransmissionData", without_first_window)
+    c = await start()
+    await eventually(lambda: get(c, Counter, "c") is not None)
+    assert_intact(c)

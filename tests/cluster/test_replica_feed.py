@@ -51,11 +51,15 @@ def test_a_silent_replica_gets_one_window_and_no_entry_twice(size, window):
     assert leader.sent == list(range(2, 2 * window + 2))
 
 
-def test_a_stalled_snapshot_transfer_is_canceled():
+def test_a_canceled_snapshot_transfer_is_followed_by_a_probe():
     leader = Leader(10, 10)
     leader.journal.deleteEntriesTo(8)
     leader.snapshots.next_piece.side_effect = [(b"", True, False), *[None] * 100]
-    leader.tick(int(replica_feed.STALLED_TRANSFER_SECONDS))
+    leader.snapshots.recipients = {"r"}
+    leader.tick(50)
     leader.snapshots.cancelTransmisstion.assert_not_called()
+    leader.snapshots.recipients = set()
     leader.tick(2)
-    leader.snapshots.cancelTransmisstion.assert_called_once()
+    leader.acknowledge(9)
+    leader.tick()
+    assert leader.sent == [10, 11]

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pysyncobj.node
 import pysyncobj.syncobj
@@ -37,6 +38,8 @@ BATCH_BYTES = 600
 HEAL_ROUNDS = 2500
 CLOCK_STEP = 2e-5
 """Every look at the clock takes time, so that loops bounded by time end."""
+TRANSFERS = {"PIECE_BYTES": 2048, "WINDOW": 2}
+"""Scaled to the simulated snapshots, so that larger ones need flow control."""
 
 
 class Broken(Exception):
@@ -499,7 +502,7 @@ def run(seed: int, *, guarded: bool = True, steps: int = STEPS, kind: type[World
         return world.clock() if world is not None else 1000.0
 
     try:
-        with virtual_time(now):
+        with virtual_time(now), mock.patch.multiple(snapshot_files, **TRANSFERS):
             world = kind(seed, root, guarded=guarded)
             try:
                 for _ in range(steps):
