@@ -29,7 +29,7 @@ HUB_SIZE = ("--packages", "20000", "--releases", "250000")
 SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Dependency installation", 600, "deps_get --rounds 3 --delays-ms 50 150"),
     ("Mirror waiting time", 900, "installs"),
-    ("Uncached files", 600, "cold_miss"),
+    ("Uncached files", 600, "cold_miss --rounds 7"),
     ("Read throughput", 1200, "deployed --seconds 1 --rounds 5"),
     ("Publishing", 240, "publish --nodes 1 3 --seconds 4"),
     ("Object backfill", 900, "backfill"),

@@ -14,8 +14,6 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import hashlib
-import multiprocessing
 import shutil
 import sys
 import tempfile
@@ -27,13 +25,12 @@ from pathlib import Path
 from statistics import median
 
 import uvloop
-from aiohttp import ClientSession, TCPConnector, web
-from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
+from aiohttp import ClientSession
 
-from bench import installs, mock_upstream, nginx, nodes, tables
+from bench import bare_proxy, installs, mock_upstream, nginx, nodes, tables
 from bench.installs import Project
 from bench.mock_upstream import VERSION
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats import signing_key
 from hexhub.mirror.list_poller import POLL_EVERY_S
 
 CONNECTIONS = 32
@@ -95,50 +92,6 @@ class Server:
         began = time.monotonic()
         await asyncio.gather(*map(install_one, projects))
         return time.monotonic() - began
-
-
-def _serve_bare(port: int, upstream: str, key: RSAPublicKey, folder: Path) -> None:
-    """The least that a verifying mirror in Python does: one check and an unsynced write."""
-    payloads: dict[str, bytes] = {}
-
-    async def start() -> web.Application:
-        session = ClientSession(connector=TCPConnector(limit=0), auto_decompress=False)
-
-        async def respond(request: web.Request) -> web.Response:
-            async with session.get(upstream + request.path) as response:
-                body = await response.read()
-            checksum, name = hashlib.sha256(body), request.match_info["file"].partition("-")[0]
-            if request.path.startswith("/packages/"):
-                payloads[name] = wire.unseal(body, key, size_max=1 << 20)
-            elif checksum.digest() not in payloads[name]:
-                raise web.HTTPBadGateway
-            (folder / checksum.hexdigest()).write_bytes(body)
-            return web.Response(body=body)
-
-        application = web.Application()
-        application.router.add_get("/{kind}/{file}", respond)
-        return application
-
-    loop = uvloop.new_event_loop()
-    web.run_app(
-        start(), host="127.0.0.1", port=port, print=None, backlog=1024, access_log=None, loop=loop
-    )
-
-
-@contextmanager
-def bare_proxy(upstream: str, key: RSAPublicKey, folder: Path) -> Iterator[Server]:
-    """Run the bare proxy in a process of its own."""
-    folder.mkdir()
-    port = nodes.free_port()
-    process = multiprocessing.get_context("fork").Process(
-        target=_serve_bare, args=(port, upstream, key, folder), daemon=True
-    )
-    process.start()
-    try:
-        yield Server([f"http://127.0.0.1:{port}"], [process.pid or 0])
-    finally:
-        process.kill()
-        process.join()
 
 
 @contextmanager
@@ -217,9 +170,10 @@ def main() -> None:
         (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))
         url = stack.enter_context(mock_upstream.serving(files, 0.05)).url
         direct = Server([url], [])
+        bare = stack.enter_context(bare_proxy.serving(url, key.public_key(), folder / "bare"))
         servers = {
             "nginx `proxy_cache`": stack.enter_context(caching_nginx(url, folder / "nginx")),
-            BARE: stack.enter_context(bare_proxy(url, key.public_key(), folder / "bare")),
+            BARE: Server([bare.url], [bare.pid]),
         }
         settings = {
             "UPSTREAM_ENABLED": "true",

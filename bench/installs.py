@@ -5,7 +5,8 @@
 An install requests 100 registry files, then 100 tarballs of 20 KB, on 8 connections (Hex 2.5) or 32
 (Hex 2.6). The upstream is a signed mock that lists 25,000 packages and delays every response. Nodes
 have default settings; three nodes run behind the generated HAProxy configuration. `--checkout` runs
-the nodes from another checkout, to compare releases.
+the nodes from another checkout, to compare releases. A bare proxy shows the shortest wait that a
+node's upstream connections allow.
 
 Needs haproxy, and takes about seven minutes. Exits with 1 if a target is missed.
 """
@@ -21,13 +22,16 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
+from statistics import median
 
 from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
+from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
-from bench import mock_upstream, nodes, tables
+from bench import bare_proxy, mock_upstream, nodes, tables
 from bench.mock_upstream import VERSION, MockUpstream
 from bench.nodes import BenchNode
 from hexhub.formats import signing_key
+from hexhub.mirror.upstream import UpstreamSettings
 from tests.end_to_end import balancers
 
 Project = Sequence[str]
@@ -42,6 +46,7 @@ SLOW_S, HANGING_S = 1.5, 600.0
 HEX_TIMEOUT_S = 15
 BURST = 50
 IDLE_REQUESTS_MAX = 30
+BARE_ROUNDS = 5
 
 
 async def install(url: str, project: Project, connections: int, files: Mapping[str, bytes]) -> bool:
@@ -198,6 +203,23 @@ def first_installs(hub: Deployment) -> None:
     hub.run(hub.url, [FLAGGED])
 
 
+def bare_installs(hub: Deployment, key: RSAPublicKey, folder: Path) -> list[tuple[str, ...]]:
+    """Measure four first installs through the bare proxy, with and without a node's limit."""
+    upstream, projects, rows = hub.upstream.url, BY_CONNECTIONS[32][1:5], []
+    for limit in (0, UpstreamSettings(urls={}).connections):
+        with bare_proxy.serving(upstream, key, folder / f"bare-{limit}", limit) as proxy:
+            rounds = [
+                (hub.run(proxy.url, projects, 32), hub.run(upstream, projects, 32))
+                for _ in range(BARE_ROUNDS)
+            ]
+        if any(failures for pair in rounds for _, failures in pair):
+            sys.exit("an install through the bare proxy failed")
+        times = [(proxied, direct, proxied / direct) for (proxied, _), (direct, _) in rounds]
+        medians = (f"{median(column):.2f}" for column in zip(*times, strict=True))
+        rows.append((str(limit or "unlimited"), *medians))
+    return rows
+
+
 def pause(hubs: Sequence[Deployment]) -> None:
     """Leave the hubs idle, and count their upstream requests."""
     time.sleep(5)  # background writes finish
@@ -291,6 +313,7 @@ def main() -> None:
             stack.callback(hub.stop)
             hub.start()
             first_installs(hub)
+        bare = bare_installs(hubs[0], key.public_key(), folder)
         pause(hubs)
         for hub in hubs:
             cached_installs(hub)
@@ -303,6 +326,7 @@ def main() -> None:
         head = ("connections", "seconds", "no mirror", "ratio", "target", "CPU seconds")
         tables.show((hub.title, *head, "upstream requests"), hub.rows)
         tables.show((hub.title, ""), hub.figures)
+    tables.show(("bare proxy: upstream connections", "seconds", "no mirror", "ratio"), bare)
     if missed := [each for hub in hubs for each in hub.missed]:
         sys.exit("missed: " + "; ".join(missed))
 
