@@ -38,8 +38,12 @@ class Timings:
     """A faster response never counts as slow, whatever UPSTREAM_WAIT is."""
     mirror_store_delay_s: float = 0.025
     """How long a downloaded file that is served from memory waits for others to share its write."""
+    mirror_last_store_s: float = 2.0
+    """How long a shutdown waits for the files that were served from memory to be stored."""
     peer_fetch_s: float = 10.0
     """How long a member may take to fetch a file, before this one requests it from the upstream."""
+    peer_check_s: float = 0.25
+    """How often a node that waits for a member's file checks that the member is still reachable."""
     reused_stream_s: float = 1.0
     """An idle stream to a replaced host hangs. After this time, the request is repeated on a new
     stream, where it joins the member's running fetch."""

@@ -209,6 +209,11 @@ class CacheIndex:
         if path in self._arriving:
             await self._arriving[path][1].wait()
 
+    async def wait_until_all_stored(self) -> None:
+        """Wait for the writes of the files that are served from memory now."""
+        for path in list(self._arriving):
+            await self.wait_until_stored(path)
+
     def _release_waiters(self, path: str) -> None:
         self.invalidate(path)
         if path in self._arriving:
@@ -267,8 +272,7 @@ class CacheIndex:
 
     async def flush(self) -> bool:
         """Write the row of every file served so far. Returns False on a cluster error."""
-        for path in list(self._arriving):
-            await self.wait_until_stored(path)
+        await self.wait_until_all_stored()
         return await self._write_pending()
 
     async def _write_pending(self) -> bool:

@@ -140,6 +140,8 @@ class FetchCoordinator:
         if channel.is_established:  # it may have outlived the member's process or host
             with suppress(ConnectionError):
                 return await channel.request(request)
+            if not self._is_reachable(member):
+                raise ConnectionResetError
             channel = self._channel(member)
         return await channel.request(request)
 
@@ -148,9 +150,13 @@ class FetchCoordinator:
             raise ConnectionAbortedError
         channel = self._channels.get(member)
         if channel is None or not channel.is_open:
-            channel = Channel(self._streams, member, self._service, self._clock)
+            is_reachable = partial(self._is_reachable, member)
+            channel = Channel(self._streams, member, self._service, self._clock, is_reachable)
             self._channels[member] = channel
         return channel
+
+    def _is_reachable(self, member: str) -> bool:
+        return any(each.name == member and each.reachable for each in self._members())
 
     async def _send_on_stream(self, member: str, request: bytes) -> bytes:
         """Members before 0.5.0 serve one request at a time on each stream."""

@@ -114,6 +114,7 @@ class FileCache:
         self._storage = storage
         self._small = small
         self.now = clock.now
+        self._timings = clock.timings
         self._fetches: dict[str, tuple[asyncio.Future[CachedFile], float]] = {}
         """The running fetches by path, and when they began."""
         self._tasks: set[asyncio.Task[Any]] = set()
@@ -651,7 +652,11 @@ class FileCache:
         return max(timedelta(), self.now() - self.checked_at(row))
 
     async def close(self) -> None:
-        """Cancel running downloads and writes, and wait for them to stop."""
+        """Store the files that were already served, and cancel the other downloads and writes."""
+        self.writer.hurry()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._timings.mirror_last_store_s):
+                await self._copies.wait_until_all_stored()
         tasks = list(self._tasks)
         for task in tasks:
             task.cancel()

@@ -76,8 +76,17 @@ class _Outbox:
 class Channel:
     """The client of one stream. After any failure, it is closed and must be replaced."""
 
-    def __init__(self, streams: Streams, member: str, service: str, clock: Clock) -> None:
+    def __init__(
+        self,
+        streams: Streams,
+        member: str,
+        service: str,
+        clock: Clock,
+        is_reachable: Callable[[], bool],
+    ) -> None:
         self._clock = clock
+        self._is_reachable = is_reachable
+        self._next_check: asyncio.TimerHandle | None = None
         self._outbox = _Outbox()
         self._numbers = itertools.count()
         self._waiting: dict[int, asyncio.Future[bytes]] = {}
@@ -97,10 +106,26 @@ class Channel:
             self._deadline.reschedule(loop.time() + self._clock.timings.reused_stream_s)
             self._outbox.ping()
         self._outbox.put(number, message)
+        if self._next_check is None:
+            self._schedule_check()
         try:
             return await reply
         finally:
             del self._waiting[number]
+
+    def _schedule_check(self) -> None:
+        delay_s = self._clock.timings.peer_check_s
+        self._next_check = asyncio.get_running_loop().call_later(delay_s, self._check)
+
+    def _check(self) -> None:
+        """Stop waiting for an unreachable member. A suspended host does not close its streams."""
+        self._next_check = None
+        if not self._waiting:
+            return
+        if self._is_reachable():
+            self._schedule_check()
+        else:
+            self._task.cancel()
 
     async def _run(self, streams: Streams, member: str, service: str) -> None:
         failure: type[Exception] = ConnectionResetError

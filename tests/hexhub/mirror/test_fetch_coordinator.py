@@ -310,3 +310,17 @@ async def test_a_closed_member_ends_the_channel(cluster: Cluster) -> None:
     await cluster.members["b"].close()
     assert await member.fetch(path, None) is None
     assert len(cluster.asked) == 1
+
+
+async def test_waiting_ends_when_the_member_becomes_unreachable(cluster: Cluster) -> None:
+    member = cluster.members["a"]
+    path = next(path for path in PATHS if member.peer_for(path) == "b")
+    cluster.clock.timings.peer_fetch_s, cluster.clock.timings.peer_check_s = 3600, 0.001
+    cluster.gates[path] = asyncio.Event()
+    fetching = asyncio.create_task(member.fetch(path, None))
+    await eventually(lambda: cluster.asked)
+    await asyncio.wait([fetching], timeout=0.02)
+    assert not fetching.done()
+    cluster.unreachable.add("b")
+    await eventually(fetching.done)
+    assert (fetching.result(), cluster.wires.opened["b"]) == (None, 1)

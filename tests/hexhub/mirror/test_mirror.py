@@ -141,6 +141,27 @@ async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
     await eventually(lambda: mirrored.writer.pending == 0)
 
 
+async def test_a_shutdown_stores_the_files_that_were_served_from_memory(pair: Pair) -> None:
+    hub = pair.hub.hub
+    body = await pair.publish("pine", "1.0.0")
+    hub.timings.mirror_store_delay_s = hub.timings.mirror_last_store_s = 3600
+    assert (await pair.get(TARBALL)).body == body
+    assert hub.mirror.mirrored.writer.pending
+    await hub.mirror.mirrored.close()
+    row = hub.mirror.copies.get(TARBALL.lstrip("/"))
+    assert await (await hub.storage.open(row.checksum)).read() == body
+
+
+async def test_a_shutdown_does_not_wait_for_a_hanging_disk(pair: Pair, monkeypatch) -> None:
+    hub = pair.hub.hub
+    await pair.publish("pine", "1.0.0")
+    monkeypatch.setattr(hub.storage, "keep_many", lambda objects: asyncio.Event().wait())
+    hub.timings.mirror_last_store_s = 0.01
+    assert (await pair.get(TARBALL)).status == 200
+    await hub.mirror.mirrored.close()
+    assert hub.mirror.copies.get(TARBALL.lstrip("/")) is None
+
+
 async def test_a_client_that_goes_away_does_not_end_the_fetch_for_others(pair: Pair) -> None:
     body = await pair.publish("pine", "1.0.0")
     await pair.get("/packages/pine")
