@@ -107,6 +107,8 @@ class _IncomingTransfer:
     meta: Meta
     path: Path
     file: IO[bytes]
+    obsolete_at: int = 0
+    """The applied index that proves that another leader has sent the entries instead."""
     number: int = 0
     pending: list[bytes] = field(default_factory=list)
     written: int = 0
@@ -382,8 +384,8 @@ class Snapshots:
         receiving = self._receiving
         if receiving is not None and receiving.aborted:
             self._receiving, self._sender_waits = None, True
-        elif receiving is not None and receiving.meta.index <= self._state.applied[0]:
-            self._abort_receiving()  # another leader has sent the entries instead
+        elif receiving is not None and receiving.obsolete_at <= self._state.applied[0]:
+            self._abort_receiving()
         if not self._sender_waits:
             self._restart_at = None
         elif self._restart_at is None:
@@ -427,13 +429,13 @@ class Snapshots:
             self._run(lambda: self._write(receiving))
         return False
 
-    def progress(self) -> tuple[bytes, int] | None:
-        """Return the transfer ID and the last written chunk, if there was progress."""
-        receiving = self._receiving
-        if receiving is None or receiving.written == receiving.acknowledged:
-            return None
-        receiving.acknowledged = receiving.written
-        return receiving.id, receiving.acknowledged
+    def acknowledge(self, send: Callable[[bytes, int], bool]) -> None:
+        """Pass the transfer ID and the last written chunk to `send`, until it has accepted them."""
+        if (receiving := self._receiving) is None:
+            return
+        written = receiving.written
+        if written != receiving.acknowledged and send(receiving.id, written):
+            receiving.acknowledged = written
 
     def pop_received(self) -> ReceivedSnapshot | None:
         """Pop the fully received snapshot, if any. The caller must install or discard it."""
@@ -525,6 +527,9 @@ class Snapshots:
             self._record_failure(meta, error)
             return
         self._receiving = self._last = _IncomingTransfer(piece.transfer, meta, path, file)
+        # A snapshot that is already outdated is still received: its sender does not continue with
+        # entries before the last chunk, and would only repeat an aborted transfer.
+        self._receiving.obsolete_at = max(meta.index, self._state.applied[0] + 1)
         self._sender_waits = False
         log.info("receiving the snapshot at %d, %d bytes", meta.index, meta.size)
 

@@ -320,3 +320,19 @@ async def test_a_transfer_that_the_receiver_never_saw_is_repeated(behind, monkey
     c = await start()
     await eventually(lambda: get(c, Counter, "c") is not None)
     assert_intact(c)
+
+
+async def test_a_member_that_is_sent_an_outdated_snapshot_receives_entries_again(
+    members, monkeypatch
+):
+    monkeypatch.setattr(snapshots, "PIECE_BYTES", 256)
+    a, _, c = await members.three()
+    await a.store.transact(fill)
+    await c.store.barrier()
+    await a.snapshot()
+    await eventually(lambda: a.raft.peers.applied.get(c.raft.member) == a.raft.applied)
+    late_rejection = {"next_node_idx": 1, "reset": True, "success": False, "term": a.raft.term}
+    message = {"type": "next_node_idx", **late_rejection}
+    a.raft.call(lambda: a.raft.guard.incoming(c.raft.member, message))
+    await a.store.transact(increment, "c")
+    await eventually(lambda: get(c, Counter, "c") is not None)
