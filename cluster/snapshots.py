@@ -155,7 +155,7 @@ class Snapshots:
         self._threads: list[threading.Thread] = []
         self._sending: dict[Any, _OutgoingTransfer] = {}
         self._receiving: _IncomingTransfer | None = None
-        self._last: _IncomingTransfer | None = None
+        self._incoming_files: list[IO[bytes]] = []
         self._installing = False
         self._received: ReceivedSnapshot | None = None
         self._failure = (0, "")  # the snapshot index and error of the last failed transfer
@@ -232,9 +232,9 @@ class Snapshots:
         for member in list(self._sending):
             self.cancelTransmisstion(member)
         self._abort_receiving()  # nothing is written from here on
-        if self._last is not None:
+        for file in self._incoming_files:
             with suppress(OSError):
-                self._last.file.close()
+                file.close()
         if self._received is not None:
             self._received.rows.discard()
             self._received = None
@@ -526,7 +526,9 @@ class Snapshots:
         except (Damaged, DiskFull, OSError) as error:
             self._record_failure(meta, error)
             return
-        self._receiving = self._last = _IncomingTransfer(piece.transfer, meta, path, file)
+        self._receiving = _IncomingTransfer(piece.transfer, meta, path, file)
+        self._incoming_files = [one for one in self._incoming_files if not one.closed]
+        self._incoming_files.append(self._receiving.file)
         # A snapshot that is already outdated is still received: its sender does not continue with
         # entries before the last chunk, and would only repeat an aborted transfer.
         self._receiving.obsolete_at = max(meta.index, self._state.applied[0] + 1)

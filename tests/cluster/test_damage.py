@@ -323,8 +323,9 @@ async def test_a_transfer_that_the_receiver_never_saw_is_repeated(behind, monkey
 
 
 async def test_a_member_that_is_sent_an_outdated_snapshot_receives_entries_again(
-    members, monkeypatch
+    members, monkeypatch, caplog
 ):
+    caplog.set_level("INFO", "cluster.snapshots")
     monkeypatch.setattr(snapshots, "PIECE_BYTES", 256)
     a, _, c = await members.three()
     await a.store.transact(fill)
@@ -333,6 +334,8 @@ async def test_a_member_that_is_sent_an_outdated_snapshot_receives_entries_again
     await eventually(lambda: a.raft.peers.applied.get(c.raft.member) == a.raft.applied)
     late_rejection = {"next_node_idx": 1, "reset": True, "success": False, "term": a.raft.term}
     message = {"type": "next_node_idx", **late_rejection}
+    caplog.clear()
     a.raft.call(lambda: a.raft.guard.incoming(c.raft.member, message))
+    await eventually(lambda: "receiving the snapshot" in caplog.text)
     await a.store.transact(increment, "c")
     await eventually(lambda: get(c, Counter, "c") is not None)
