@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from itertools import takewhile
 from typing import Final, Protocol
 
 from cluster.configuration import name_of
@@ -121,10 +122,14 @@ class Divergence:
         return own_term and position.applied > raft.journal.last_index
 
     def _lacks_applied_entries(self, message: Message) -> bool:
-        """Whether a leader started its epoch at an index that is applied here with another entry.
+        """Whether a leader's epoch or entries differ from an entry that is applied here.
 
-        Such a leader has no conflicting applied entry yet. It must not commit one with our help.
+        The last comparison preceded that conflict. The leader must not commit it with our help.
         """
-        if (epoch := message.get("epoch")) is None or message["term"] < self._raft.term:
+        raft = self._raft
+        if (epoch := message.get("epoch")) is None or message["term"] < raft.term:
             return False
-        return bool(epoch[0] <= self._raft.applied and epoch[1] != self._raft.history.newest_id)
+        if epoch[0] <= raft.applied:
+            return bool(epoch[1] != raft.history.newest_id)
+        applied = takewhile(lambda entry: entry[1] <= raft.applied, message.get("entries") or ())
+        return any(raft.journal.term_at(index) not in (None, term) for _, index, term in applied)

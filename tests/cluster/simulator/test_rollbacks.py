@@ -1,6 +1,7 @@
 """Members converge after a rollback, and would not without the comparison of histories."""
 
 from collections import Counter
+from unittest.mock import Mock
 
 import pytest
 
@@ -23,6 +24,18 @@ def test_members_converge_after_a_rollback():
 @pytest.mark.parametrize("first", range(10, 1000, 10))
 def test_members_converge_with_more_seeds(first):
     run_seeds(first, 10)
+
+
+@pytest.mark.parametrize(("term", "accepted"), [(2, True), (1, False)])
+def test_entries_that_contradict_an_applied_one_are_ignored(term, accepted):
+    """They can arrive before the next ping reveals the conflict."""
+    raft = Mock(term=5, applied=22)
+    raft.journal.term_at = {21: 1, 22: 2}.get
+    divergence = Divergence(raft, Mock(), Mock())
+    divergence.matching.add("leader")
+    entries = [(b"", 22, term), (b"", 23, 2), (b"", 24, 5)]
+    message = {"type": "append_entries", "term": 5, "epoch": (24, b"id"), "entries": entries}
+    assert divergence.incoming("leader", message) is accepted
 
 
 @pytest.mark.release
