@@ -81,7 +81,7 @@ class RaftState(Protocol):
         """The members that this one connects to."""
 
     def replicates_to(self, member: str) -> bool:
-        """Whether a member may receive entries and leases from this leader."""
+        """Whether this leader may grant a member leases, and send it entries if it is a replica."""
 
     @property
     def known(self) -> frozenset[str]:

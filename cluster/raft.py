@@ -476,12 +476,12 @@ class Raft:
         self._reconfigure(self.journal.configuration_at(self.journal.last_index))
 
     def replicates_to(self, member: str) -> bool:
-        """Whether a member may receive entries and leases from this leader.
+        """Whether this leader may grant a member leases, and send it entries if it is a replica.
 
-        A replica's addition must be committed, or the next leader might not wait for its lease.
+        The member's addition must be committed, or the next leader might not wait for its lease.
         """
-        if member not in self.replicas:
-            return member in self.others
+        if member not in self.others and member not in self.replicas:
+            return False
         changes = self.journal.changes
         newest = next(reversed(changes), 0)
         return newest <= self.applied or changes[newest].member != member

@@ -6,10 +6,12 @@ A failure prints its seed: `python -m tests.cluster.simulator.world SEED SEED+1`
 from __future__ import annotations
 
 from collections import Counter
+from contextlib import closing
 
 import pytest
 
-from tests.cluster.simulator.world import Broken, run
+from cluster.configuration import ADD, MemberChange
+from tests.cluster.simulator.world import Broken, World, run, virtual_time
 
 SEEDS = 60
 RELEASE_SEEDS = 300
@@ -63,3 +65,19 @@ def test_without_the_guard_the_simulator_finds_the_faults_of_pysyncobj() -> None
 
 def test_a_seed_always_runs_alike() -> None:
     assert run(7).counts == run(7).counts
+
+
+def test_a_voter_gets_no_lease_before_its_addition_is_committed(tmp_path) -> None:
+    """The next leader may never learn of that voter, and would not wait for its lease."""
+    with virtual_time(lambda: 1000.0):
+        world = World(1, tmp_path)
+    with virtual_time(world.clock), closing(world):
+        world.heal()
+        leader = next(raft for raft in world.running.values() if raft.leading)
+        leader.change(MemberChange(ADD, "3/new", "", 0), lambda done: None)
+        while "3/new" not in leader.others:
+            world.tick(leader.member)
+        assert not leader.replicates_to("3/new")
+        while leader.changing:
+            world.round()
+        assert leader.replicates_to("3/new")
