@@ -10,15 +10,17 @@ import socket
 # that nothing slips in between asking and listening. Test processes that run side by side start
 # far from one another.
 _LOWEST, _HIGHEST = 10_000, 32_000
+# A node without CLUSTER_PORT also listens on PORT + 1000, so every second thousand is left free.
+_USABLE = [port for port in range(_LOWEST, _HIGHEST) if port // 1000 % 2 == 0]
 _next = itertools.count(os.getpid() * 211)
 _ports: list[int] = []
 
 
 def use_part(number: int, count: int) -> None:
     """Limit this process to one of `count` disjoint ranges of ports."""
-    span = (_HIGHEST - _LOWEST) // count
-    first = _LOWEST + number % count * span
-    _ports[:] = range(first, first + span)
+    span = len(_USABLE) // count
+    first = number % count * span
+    _ports[:] = _USABLE[first : first + span]
 
 
 # Each pytest worker has its own part, so that it cannot take the port of another's stopped node.
