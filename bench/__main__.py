@@ -24,7 +24,7 @@ from pathlib import Path
 from bench import nginx
 
 HUB = "HUB"
-"""Stands for the folder of the hub of hex.pm's size."""
+"""Placeholder for the directory of the test hub, which is as large as hex.pm."""
 HUB_SIZE = ("--packages", "20000", "--releases", "250000")
 SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Dependency installation", 600, "deps_get --rounds 3 --delays-ms 50 150"),
@@ -44,7 +44,7 @@ TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
 
 
 def run(words: list[str], seconds: int) -> tuple[str, bool]:
-    """What a bench prints, and whether it ended well; one that hangs must not keep the others."""
+    """Return a benchmark's output and whether it succeeded. Interrupt it after `seconds`."""
     command = [sys.executable, "-m", f"bench.{words[0]}", *words[1:]]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -89,7 +89,7 @@ def main() -> None:
             made, well = run(["load", hub, *HUB_SIZE], 300)
             print(made)
             if not well:
-                sys.exit("the hub of hex.pm's size could not be made")
+                sys.exit("failed to generate the large test hub")
         for heading, seconds, bench in sections:
             words = [hub if word == HUB else word for word in bench.split()]
             print(f"\n## {heading}\n\n`python -m bench.{bench}`\n", flush=True)

@@ -13,7 +13,6 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable
-from functools import partial
 from typing import Protocol
 
 from cluster import configuration, messages
@@ -740,7 +739,12 @@ class Raft:
         if (leader := self.leader) is not None:
             if self.snapshots.must_reconnect(self._clock()):
                 self.carrier.drop(leader)
-            self.snapshots.acknowledge(partial(self._acknowledge_chunk, leader))
+            if (progress := self.snapshots.progress()) is not None:
+                transfer, number = progress
+                if not self._send(
+                    leader, {"type": "taken", "transfer": transfer, "number": number}
+                ):
+                    self.snapshots.repeat_progress()
         received = self.snapshots.pop_received()
         if received is None:
             return
@@ -760,9 +764,6 @@ class Raft:
         if leader is not None and leader != self.member:
             answer = {"next_node_idx": meta.index + 1, "reset": True, "success": True}
             self.guard.outgoing(leader, {"type": "next_node_idx", **answer})
-
-    def _acknowledge_chunk(self, leader: str, transfer: bytes, number: int) -> bool:
-        return self._send(leader, {"type": "taken", "transfer": transfer, "number": number})
 
     def _complete_snapshot_requests(self, index: int | None) -> None:
         """Complete the snapshot requests that `index` satisfies. None fails all of them."""

@@ -429,13 +429,18 @@ class Snapshots:
             self._run(lambda: self._write(receiving))
         return False
 
-    def acknowledge(self, send: Callable[[bytes, int], bool]) -> None:
-        """Pass the transfer ID and the last written chunk to `send`, until it has accepted them."""
-        if (receiving := self._receiving) is None:
-            return
-        written = receiving.written
-        if written != receiving.acknowledged and send(receiving.id, written):
-            receiving.acknowledged = written
+    def progress(self) -> tuple[bytes, int] | None:
+        """Return the transfer ID and the last written chunk, if there was progress."""
+        receiving = self._receiving
+        if receiving is None or receiving.written == receiving.acknowledged:
+            return None
+        receiving.acknowledged = receiving.written
+        return receiving.id, receiving.acknowledged
+
+    def repeat_progress(self) -> None:
+        """Report the last progress again, because its acknowledgment could not be sent."""
+        if self._receiving is not None:
+            self._receiving.acknowledged = 0
 
     def pop_received(self) -> ReceivedSnapshot | None:
         """Pop the fully received snapshot, if any. The caller must install or discard it."""
