@@ -14,7 +14,7 @@ from tests.cluster.chaos.nets import may_make_namespaces
 from tests.end_to_end.mix import require_mix
 from tests.support import run_directory
 
-pytest_plugins = ["tests.tiers"]
+pytest_plugins = ["tests.ci.plugin", "tests.tiers"]
 
 GRACE_S = 60
 """What a test whose time is over has for clearing up."""
