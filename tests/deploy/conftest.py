@@ -20,12 +20,7 @@ def namespace(plane):
 @pytest.fixture(scope="session")
 def released_charts():
     """The chart of each release, by version. The first release had none."""
-    commits = {
-        "0.1.0": releases.SECOND,
-        "0.2.0": releases.THIRD,
-        "0.3.0": releases.FOURTH,
-        "0.4.0": releases.FIFTH,
-    }
     return {
-        version: releases.check_out(commit) / "k8s/chart" for version, commit in commits.items()
+        releases.VERSIONS[commit]: releases.check_out(commit) / "k8s/chart"
+        for commit in releases.ALL[1:]
     }

@@ -17,6 +17,7 @@ from hexhub.formats import hub_config_file
 from tests.deploy import kube_api
 from tests.deploy.test_chart import CHART, ROOT, SETS, egress
 from tests.programs import require
+from tests.upgrade import releases
 
 
 @pytest.fixture
@@ -202,7 +203,7 @@ def test_a_restart_beside_an_unready_voter_is_refused_unless_it_may_be_the_repai
     assert ("--set confirmRestart=1" in output) == is_refused
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0", "0.4.0"])
+@pytest.mark.parametrize("version", list(releases.SCHEMAS))
 def test_new_defaults_apply_with_the_values_of_a_release(run, tmp_path, released_charts, version):
     """`helm upgrade --reuse-values` replaces the chart's defaults with the installed values."""
     chart = shutil.copytree(CHART, tmp_path / "chart")

@@ -13,6 +13,7 @@ from tests.deploy import manual
 from tests.deploy.kubelet import secret_files
 from tests.deploy.test_chart import CHART
 from tests.programs import require
+from tests.upgrade.releases import PREVIOUS_VERSION
 
 OLD, NEW = "0a" * 32, "1b" * 32
 RELEASED = ("0.1.0", "0.2.0", "0.3.0")
@@ -109,6 +110,19 @@ def test_an_upgrade_from_a_release_keeps_the_secret_and_restarts_pods(
     release.upgrade(*reuse)
     release.helm("rollback", "2", code=0 if client_side else 1)  # Helm 3 pins the Secret
     assert release.root_secret() == NEW
+
+
+@pytest.mark.parametrize("reuse", [[], ["--reuse-values"]], ids=["new values", "reused values"])
+def test_the_previous_chart_is_upgraded_and_rolled_back_with_its_secret(
+    release, released_charts, reuse
+):
+    release.helm("install", released_charts[PREVIOUS_VERSION])
+    generated, pod = release.mounted_secret(), release.pod()
+    release.upgrade(*reuse)
+    assert release.mounted_secret() == generated
+    assert release.pod()["metadata"] != pod["metadata"]
+    release.helm("rollback", "1")
+    assert (release.mounted_secret(), release.pod()) == (generated, pod)
 
 
 def test_a_rotated_secret_outlives_a_rollback_to_an_older_chart(release, released_charts):

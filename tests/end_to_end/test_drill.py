@@ -146,12 +146,8 @@ class Drill:
 
 
 @pytest.fixture
-def previous():
-    return releases.check_out(releases.SECOND)
-
-
-@pytest.fixture
-def drill(tmp_path, previous, monkeypatch):
+def drill(tmp_path, release, monkeypatch):
+    old = releases.check_out(release)
     monkeypatch.setattr(MemberNode, "program", ("-c", WITHOUT_GRACE))
     monkeypatch.setattr("tests.support.nursery.may_copy", lambda *_: False)
     with ExitStack() as stack:
@@ -159,7 +155,7 @@ def drill(tmp_path, previous, monkeypatch):
         stack.callback(minio.stop)
         minio.start()
         cluster = members.start(
-            tmp_path, 3, root=previous, HEXHUB_README_PICTURES="false", **minio.settings
+            tmp_path, 3, root=old, HEXHUB_README_PICTURES="false", **minio.settings
         )
         stack.callback(cluster.stop)
         cluster.wait_until_healthy()
@@ -253,6 +249,7 @@ def restore_on_the_same_bucket(drill, folder):
     drill.nodes.remove(copy)
 
 
+@releases.previous_and(releases.SECOND)
 def test_no_object_is_lost_and_no_client_sees_a_false_404_or_401(drill, tmp_path):
     rolling_upgrade(drill)
     leave_and_rejoin(drill)

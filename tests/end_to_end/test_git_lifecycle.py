@@ -74,8 +74,9 @@ def test_commits_survive_an_outage_a_restore_and_an_import(tmp_path):
         assert clone(imported, other_key, tmp_path / "after-import") == expected
 
 
-@pytest.mark.parametrize("release", [releases.SECOND, releases.THIRD], ids=["0.1.0", "0.2.0"])
+@releases.previous_and(releases.SECOND, releases.THIRD)
 def test_an_older_member_publishes_revokes_and_reads_pins(tmp_path, release):
+    serves_git = not releases.is_before(release, releases.FOURTH)
     root = releases.check_out(release)
     cluster = members.start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **SETTINGS)
     try:
@@ -84,11 +85,14 @@ def test_an_older_member_publishes_revokes_and_reads_pins(tmp_path, release):
         key = create_account(old)
         upgrade(new, cluster)
         old.must_publish(OLD, key, "acme")
-        assert old.request("GET", REFS, key=key).status == 404
+        if not serves_git:
+            assert old.request("GET", REFS, key=key).status == 404
+        else:
+            assert clone(old, key, tmp_path / "older") == [commit(OLD)]
         assert clone(new, key, tmp_path / "clone") == [commit(OLD)]
 
-        lock = manifest(new.environment["HEXHUB_URL"], commit(OLD), "1.0.0")
-        for writer, count in ((old, 0), (new, 1)):
+        for writer, count in ((old, int(serves_git)), (new, 1)):
+            lock = manifest(writer.environment["HEXHUB_URL"], commit(OLD), "1.0.0")
             assert writer.request("PUT", f"{PROJECT}/lock", key=key, body=lock).status < 300
             for reader in cluster:
                 assert reader.request("GET", PROJECT, key=key).status == 200

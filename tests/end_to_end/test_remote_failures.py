@@ -108,6 +108,20 @@ def test_a_job_is_lost_when_its_node_is_killed(start_site, monkeypatch):
     assert "was lost: node hub2" in site(f"job attach {job['id']}", 6)
 
 
+def test_members_of_the_previous_release_receive_and_forward_commands(start_site):
+    site = start_site(2, root=releases.check_out(releases.PREVIOUS))
+    new, old = site.cluster
+    site.key = old.create_key("root", "admin")
+    upgrade(new, site.cluster)
+    for entry, target in ((old, new), (new, old)):
+        options = f"--hub {entry.url} --node {target.name}"
+        site(f"{options} org create by_{target.name} --admin root")
+        assert f"by_{target.name}" in site("org list")
+        site(f"{options} compact")
+    jobs = [job for job in new.operator("GET", "/jobs") if job["state"] == "done"]
+    assert {job["node"] for job in jobs} == {"hub1", "hub2"}
+
+
 @pytest.mark.parametrize(
     "release", [releases.THIRD, pytest.param(releases.SECOND, marks=pytest.mark.long)]
 )

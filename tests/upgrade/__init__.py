@@ -1,4 +1,4 @@
-"""This release on the data of earlier ones. BASE names the commit of the previous release.
+"""This release on the data of earlier ones. `releases` lists their commits.
 
 Each release writes its fixtures once (`python -m tests.upgrade.write`), and they never change:
 `format-NAME.tar.gz` is a data directory after a clean shutdown, `killed-NAME.tar.gz` one after a

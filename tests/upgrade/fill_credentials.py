@@ -1,4 +1,4 @@
-"""Adds a history of CI job keys and tokens, as a stopped member. Runs with the code of 0.3.0."""
+"""Adds a history of CI job keys and tokens, as a stopped member. Runs with its release's code."""
 
 import asyncio
 import os

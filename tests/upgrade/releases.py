@@ -5,21 +5,45 @@ import subprocess
 import sys
 from functools import cache
 
+import pytest
+
 from tests.programs import cannot
 from tests.support import nursery, run_directory
 from tests.support.node import ROOT
 
 FIRST = "786dbe0b16cca50f6c3f1719a7b7f1ea54e4a18f"
 SECOND = "f7dc888b0a8bf9e3565c932434600454bb37b7bb"
-"""Like FIRST, this build reports version 0.1.0."""
 THIRD = "ec30c8d1f03683240efe275e115a7cf692198e6e"
-"""Version 0.2.0."""
 FOURTH = "93f07a44085fbc9339dc9045cdc820dc7a84141a"
-"""Version 0.3.0."""
 FIFTH = "22149cbb46b9acc6cb73f05b714364f8c15905c1"
-"""Version 0.4.0."""
-PREVIOUS = (ROOT / "tests/upgrade/BASE").read_text().strip()
-ALL = {"first": FIRST, "second": SECOND, "third": THIRD, "fourth": FOURTH, "previous": PREVIOUS}
+SIXTH = "7631e019d3f1912e7e39aedad95d643156db9cf7"
+VERSIONS = {
+    FIRST: "0.1.0",
+    SECOND: "0.1.0",
+    THIRD: "0.2.0",
+    FOURTH: "0.3.0",
+    FIFTH: "0.4.0",
+    SIXTH: "0.5.0",
+}
+"""The version that each release reports, oldest first."""
+SCHEMAS = {"0.1.0": 1, "0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.5.0": 4}
+ALL = tuple(VERSIONS)
+PREVIOUS = ALL[-1]
+PREVIOUS_VERSION = VERSIONS[PREVIOUS]
+
+
+def label(commit):
+    """A release's name in test IDs. `previous` lets .ci/gate.txt follow the newest one."""
+    return {FIRST: "first", PREVIOUS: "previous"}.get(commit, VERSIONS[commit])
+
+
+def previous_and(*older):
+    """Run a test with the previous release's commit as `release`, and with these older ones."""
+    return pytest.mark.parametrize("release", list(dict.fromkeys([PREVIOUS, *older])), ids=label)
+
+
+def is_before(commit, other):
+    return ALL.index(commit) < ALL.index(other)
 
 
 @cache

@@ -63,7 +63,7 @@ def check_suspensions(new, old):
 
     new.command("user", "suspend", "vera")
     send(new, token, "DELETE", path)
-    # The older member drops the list of sources when it rewrites the user.
+    # A 0.1.0 member drops the list of sources when it rewrites the user.
     old.operator("POST", "/users/vera/password", password="another good password")
     new.operator("POST", "/users/vera/resume")
     assert fetches() == {404}
@@ -71,8 +71,9 @@ def check_suspensions(new, old):
     until(lambda: fetches() == {200}, "a second resume overrides SCIM")
 
 
-def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso):
-    root = releases.check_out(releases.SECOND)
+@releases.previous_and(releases.SECOND)
+def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso, release):
+    root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", WORKERS="2", **sso)
     try:
         members.wait_until_healthy()
@@ -91,24 +92,27 @@ def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso):
             assert approving.request("GET", tarball).status == 200
 
         path = "/api/packages/decimal/releases/1.1.0/docs"
-        refused = new.request("POST", path, key=key, body=docs())
-        assert (refused.status, b"hub2 runs 0.1.0" in refused.body) == (409, True)
         new.command("publisher", "add", "acme/later", "--issuer=github", "--claim=repository=a/b")
         controls = ("publisher only acme/later", "org publishing acme --secret-scan-ignore test/*")
-        for control in controls:
-            assert "hub2 runs 0.1.0" in new.try_command(*control.split()).stderr
-        upgrade(old, members)
-        wait_for_migration(members)
+        if releases.is_before(release, releases.THIRD):
+            refused = new.request("POST", path, key=key, body=docs())
+            assert (refused.status, b"hub2 runs 0.1.0" in refused.body) == (409, True)
+            for control in controls:
+                assert "hub2 runs 0.1.0" in new.try_command(*control.split()).stderr
+            upgrade(old, members)
+            wait_for_migration(members)
         for control in controls:
             new.command(*control.split())
         assert new.request("POST", path, key=key, body=docs()).status < 300
-        assert new.request("GET", "/docs/decimal-1.1.0.tar.gz").status == 404
+        for node in members:
+            assert node.request("GET", "/docs/decimal-1.1.0.tar.gz").status == 404
     finally:
         members.stop()
 
 
-def test_grants_and_group_removals_hold_with_a_member_that_runs_0_3(tmp_path, sso):
-    root = releases.check_out(releases.FOURTH)
+@releases.previous_and(releases.FOURTH)
+def test_grants_and_group_removals_hold_with_an_older_member(tmp_path, sso, release):
+    root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **sso)
     try:
         members.wait_until_healthy()
@@ -122,8 +126,11 @@ def test_grants_and_group_removals_hold_with_a_member_that_runs_0_3(tmp_path, ss
         token = "Bearer " + old.operator("POST", "/sso/scim-token")["token"]
         user = {"schemas": [USER], "userName": "vera@example.org", "externalId": "1"}
         member = [{"value": send(new, token, "POST", "/scim/v2/Users", user)["id"]}]
-        (grant,) = new.operator("GET", "/grants/review")
-        assert (grant["name"], grant["created_by"]) == ("SCIM", "")
+        if releases.is_before(release, releases.FIFTH):
+            (grant,) = new.operator("GET", "/grants/review")
+            assert (grant["name"], grant["created_by"]) == ("SCIM", "")
+        else:
+            assert new.operator("GET", "/grants/review") == []
 
         group = {"schemas": [GROUP], "displayName": "platform", "members": member}
         path = "/scim/v2/Groups/" + send(new, token, "POST", "/scim/v2/Groups", group)["id"]
@@ -141,13 +148,18 @@ def test_grants_and_group_removals_hold_with_a_member_that_runs_0_3(tmp_path, ss
         link = new.operator("POST", "/users/mara/password")["link"]
         link = "/" + link.split("/", 3)[3]
         until(lambda: old.request("GET", link).status == 200, "the older member reads the link")
-        assert "hub2 runs 0.3.0" in new.try_command("issuer", "map", "github", "m", "mara").stderr
+        mapped = new.try_command("issuer", "map", "github", "m", "mara")
+        if releases.is_before(release, releases.FIFTH):
+            assert "hub2 runs 0.3.0" in mapped.stderr
+        else:
+            assert mapped.code == 0, mapped
     finally:
         members.stop()
 
 
-def test_offboarding_reports_a_key_from_0_3_before_and_after_the_migration(tmp_path):
-    root = releases.check_out(releases.FOURTH)
+@releases.previous_and(releases.FOURTH)
+def test_offboarding_reports_an_older_key_during_and_after_the_upgrade(tmp_path, release):
+    root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
     try:
         members.wait_until_healthy()

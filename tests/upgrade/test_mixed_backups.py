@@ -13,7 +13,6 @@ from pathlib import Path
 
 import lmdb
 import msgspec
-import pytest
 
 from cluster.raft_connections import SILENT_SECONDS
 from cluster.snapshots import META, Meta
@@ -93,15 +92,15 @@ def random_writes(node, key, seed):
         writing.result()
 
 
-def assert_signed(node, pem):
+def assert_signed(node, pem, name="reviewed"):
     key = signing_key.load_public_key(pem.encode())
-    for path in ["/names", "/versions", "/packages/reviewed"] * 6:  # to enter the response cache
+    for path in ["/names", "/versions", f"/packages/{name}"] * 6:  # to enter the response cache
         assert envelope.unseal(node.request("GET", path).body, key, size_max=1 << 20)
 
 
-@pytest.mark.parametrize("release", ["second", "third"])
+@releases.previous_and(releases.SECOND, releases.THIRD)
 def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release):
-    root, stalling = releases.check_out(releases.ALL[release]), package("stalls")
+    root, stalling = releases.check_out(release), package("stalls")
     with ExitStack() as stack:
         vault = Minio(tmp_path / "vault")
         vault.start()
@@ -135,7 +134,9 @@ def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release
             until(lambda: replica.request("GET", "/health/ready").status == 200, "a ready replica")
             return replica
 
-        cluster = members.start(tmp_path, 3, root=root, **settings)
+        has_s3_backups = not releases.is_before(release, releases.FOURTH)
+        initial = settings | s3 if has_s3_backups else settings
+        cluster = members.start(tmp_path, 3, root=root, **initial)
         for each in cluster:
             stack.callback(each.kill)
             each.environment |= s3
@@ -146,8 +147,15 @@ def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release
             upgrade(each, cluster)
         fill(node)
         key, old_pem = node.create_key("mara", "api"), node.public_key()
-        assert f"{last.name} runs" in node.try_command("signing-key", "rotate", "--yes").stderr
-        assert f"{last.name} runs" in node.operator("GET", "/backups")["problem"]
+        if not has_s3_backups:
+            assert f"{last.name} runs" in node.try_command("signing-key", "rotate", "--yes").stderr
+            assert f"{last.name} runs" in node.operator("GET", "/backups")["problem"]
+        else:
+            # Each version continues the other's backups, and signs with the rotated key.
+            old_pem = json.loads(node.command("signing-key", "rotate", "--yes", "--json"))["pem"]
+            until(lambda: last.public_key() == old_pem, "the older member has the new key")
+            assert_signed(last, old_pem, "decimal")
+            back_up_and_compare(last, tmp_path / "older")
         with random_writes(last, key, "mixed"):
             for _ in range(3):
                 assert node.operator("POST", "/backups")["complete"]

@@ -1,4 +1,4 @@
-"""The gate, retention and hub.yaml while one member still runs version 0.1.0."""
+"""The gate, retention and hub.yaml while one member still runs an earlier release."""
 
 import json
 
@@ -26,8 +26,9 @@ def upload(node, key, *more):
     return node.request("PUT", f"{PROJECT}/lock?fail=high", key=key, body=lock).status
 
 
-def test_members_share_projects_advisories_and_policies(tmp_path):
-    root = releases.check_out(releases.SECOND)
+@releases.previous_and(releases.SECOND)
+def test_members_share_projects_advisories_and_policies(tmp_path, release):
+    root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
     file = tmp_path / "input"
     try:
@@ -47,16 +48,22 @@ def test_members_share_projects_advisories_and_policies(tmp_path):
 
         file.write_text(KEEP_ALL + "reserved_names: [first_*]")
         new.command("apply", "-f", str(file))
+        retention = "/api/repos/acme/packages/inner/retention"
+        assert send(old, key, "GET", retention)["rules"]["only"] == "none"
         file.write_text("reserved_names: [second_*]")
         old.command("apply", "-f", str(file), "--prune")
-        policy = send(old, key, "GET", "/api/repos/acme/packages/inner/retention")
-        assert policy["rules"]["keep"] == 10**9
+        rules = send(old, key, "GET", retention)["rules"]
+        if release == releases.SECOND:  # which does not prune this policy, but must obey it
+            assert rules["keep"] == 10**9
+        else:
+            assert rules is None
 
         terms = {"reason": "Not reachable", "expires_on": "2999-01-01"}
-        with pytest.raises(AssertionError, match="hub2 runs"):
-            send(new, key, "PUT", ACCEPTED, terms)
-        upgrade(old, members)
-        wait_for_migration(members)
+        if releases.is_before(release, releases.THIRD):
+            with pytest.raises(AssertionError, match="hub2 runs"):
+                send(new, key, "PUT", ACCEPTED, terms)
+            upgrade(old, members)
+            wait_for_migration(members)
         send(new, key, "PUT", ACCEPTED, terms)
         assert upload(old, key) == 200
     finally:

@@ -1,4 +1,4 @@
-"""Epochs and resynchronization while members still run 0.3.0."""
+"""Epochs and resynchronization while members still run an earlier release."""
 
 from contextlib import ExitStack
 from pathlib import Path
@@ -10,8 +10,9 @@ from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
 
 
-def test_a_member_leads_resynchronizes_and_is_downgraded_among_older_ones(tmp_path):
-    code = releases.check_out(releases.FOURTH)
+@releases.previous_and(releases.FOURTH)
+def test_a_member_leads_resynchronizes_and_is_downgraded_among_older_ones(tmp_path, release):
+    code = releases.check_out(release)
     with ExitStack() as stack:
         members = start(tmp_path, 3, root=code, HEXHUB_README_PICTURES="false")
         stack.callback(members.stop)

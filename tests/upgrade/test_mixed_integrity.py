@@ -1,4 +1,4 @@
-"""Table checks and rebuilds on real nodes, during an upgrade from 0.3.0 and a rollback."""
+"""Table checks and rebuilds on real nodes, during an upgrade and a rollback."""
 
 import json
 from pathlib import Path
@@ -23,8 +23,9 @@ def tables(node):
     return state_file(Path(node.environment["DATA_DIR"]) / "cluster")
 
 
-def test_check_roll_back_upgrade_and_rebuild(tmp_path):
-    old = releases.check_out(releases.FOURTH)
+@releases.previous_and(releases.FOURTH)
+def test_check_roll_back_upgrade_and_rebuild(tmp_path, release):
+    old = releases.check_out(release)
     members = start(tmp_path, 3, root=old, CLUSTER_EXPECT="3")
     try:
         members.wait_until_healthy()
@@ -34,7 +35,10 @@ def test_check_roll_back_upgrade_and_rebuild(tmp_path):
             upgrade(node, members)
         for _ in range(3):  # this many refused connections would be reported
             code, report = check(one)
-            assert (code, report["not_compared"]) == (6, {"hub3": "runs version 0.3.0"})
+            if releases.is_before(release, releases.FIFTH):
+                assert (code, report["not_compared"]) == (6, {"hub3": "runs version 0.3.0"})
+            else:
+                assert (code, report["not_compared"]) == (0, {})
         assert not json.loads(one.command("cluster", "status", "--json")).get("refused")
 
         # 0.3.0 writes both files without updating their checksums.

@@ -72,12 +72,12 @@ def has_lists(node):
     return b"hexhub_mirror_lists_current 1.0" in node.request("GET", "/metrics").body
 
 
-@pytest.mark.parametrize("release", ["fourth", "previous"])
+@releases.previous_and(releases.FOURTH, releases.FIFTH)
 def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, release):
     key = tmp_path / "upstream.pem"
     key.write_bytes(signing_key.public_key_pem(upstream.key))
     settings = mirroring(f"http://127.0.0.1:{upstream.server_port}", key)
-    root = releases.check_out(releases.ALL[release])
+    root = releases.check_out(release)
     members = start(tmp_path, 3, root=root, **settings)
     try:
         members.wait_until_healthy()
@@ -115,7 +115,8 @@ def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, r
         members.stop()
 
 
-def test_uncached_files_are_fetched_once_and_copied_to_every_member(tmp_path, upstream):
+@releases.previous_and(releases.FIFTH)
+def test_uncached_files_are_fetched_once_and_copied_to_every_member(tmp_path, upstream, release):
     names = [f"tree{number}" for number in range(60)]
     upstream.files = mock_upstream.build(names, (), upstream.key, {})
     paths = [
@@ -126,7 +127,7 @@ def test_uncached_files_are_fetched_once_and_copied_to_every_member(tmp_path, up
     key = tmp_path / "upstream.pem"
     key.write_bytes(signing_key.public_key_pem(upstream.key))
     settings = mirroring(f"http://127.0.0.1:{upstream.server_port}", key)
-    members = start(tmp_path, 3, root=releases.check_out(releases.ALL["previous"]), **settings)
+    members = start(tmp_path, 3, root=releases.check_out(release), **settings)
     try:
         members.wait_until_healthy()
         first, second, old = members

@@ -1,4 +1,4 @@
-"""Former names and upstream removals while one member still runs version 0.3.0."""
+"""Former names and upstream removals while one member still runs an earlier release."""
 
 from contextlib import ExitStack
 
@@ -17,14 +17,15 @@ def finding_kinds(node, name):
     return [reason["kind"] for each in report["findings"] for reason in each["reasons"]]
 
 
-def test_records_of_a_mixed_cluster_apply_on_the_last_upgraded_member(tmp_path):
+@releases.previous_and(releases.FOURTH)
+def test_records_of_a_mixed_cluster_apply_on_the_last_upgraded_member(tmp_path, release):
     with ExitStack() as stack:
         (tmp_path / "upstream").mkdir()
         upstream = RunningNode(tmp_path / "upstream", {})
         stack.callback(upstream.stop)
         (tmp_path / "upstream.pem").write_text(upstream.public_key())
         settings = mirroring(upstream.url, tmp_path / "upstream.pem")
-        root = releases.check_out(releases.FOURTH)
+        root = releases.check_out(release)
         members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **settings)
         stack.callback(members.stop)
         members.wait_until_healthy()
@@ -52,7 +53,7 @@ def test_records_of_a_mixed_cluster_apply_on_the_last_upgraded_member(tmp_path):
         until(lambda: finding_kinds(new, "evil") == ["removed"], "the removal", 240)
         until(lambda: clashes(new) == withheld, "the backfill", 240)
         until(lambda: finding_kinds(old, "evil") == ["removed"], "the old member's gate", 240)
-        # The old member caches the upstream's packages, which must not lift the protection.
+        # A 0.3.0 member caches the upstream's packages, which must not lift the protection.
         for name in deleted:
             old.request("GET", f"/packages/{name}")
 

@@ -3,8 +3,6 @@
 import os
 import shutil
 
-import pytest
-
 from tests.support.members import start
 from tests.support.packages import tarball
 from tests.support.polling import until
@@ -12,9 +10,9 @@ from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
 
 
-@pytest.mark.parametrize("release", ["fourth", "previous"])
+@releases.previous_and(releases.FOURTH, releases.FIFTH)
 def test_each_version_backfills_objects_from_the_other(tmp_path, release):
-    root = releases.check_out(releases.ALL[release])
+    root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
 
     def objects(node):

@@ -1,4 +1,4 @@
-"""Batched operations while one member still runs version 0.3.0."""
+"""Batched operations while one member still runs an earlier release."""
 
 from tests.end_to_end.test_operation_failover import publish_large_package, release_count
 from tests.support.members import start
@@ -7,8 +7,10 @@ from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 
 
-def test_only_an_oversized_move_requires_a_completed_upgrade(tmp_path):
-    root = releases.check_out(releases.FOURTH)
+@releases.previous_and(releases.FOURTH)
+def test_only_an_oversized_move_requires_batches_on_every_member(tmp_path, release):
+    has_batches = not releases.is_before(release, releases.FIFTH)
+    root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", DEPENDENCY_CHECK="off")
     try:
         members.wait_until_healthy()
@@ -19,14 +21,20 @@ def test_only_an_oversized_move_requires_a_completed_upgrade(tmp_path):
         key = old.create_key("mara", "api", "repositories")
         publish_large_package(old, key, "small", 8)
         publish_large_package(old, key, "large", 30)
-        assert old.try_command("package", "move", "large/core", "second").code == 6
+        if not has_batches:
+            assert old.try_command("package", "move", "large/core", "second").code == 6
         upgrade(new, members)
 
         new.command("package", "move", "small/core", "first")
         until(lambda: release_count(old, key, "first") == 8, "the old member sees the move")
-        assert (
-            "Finish the upgrade" in new.try_command("package", "move", "large/core", "second").text
-        )
+        if has_batches:
+            new.command("package", "move", "large/core", "second")
+            until(lambda: release_count(old, key, "second") == 30, "the old member has each batch")
+            old.command("package", "move", "second/core", "large")
+            until(lambda: release_count(new, key, "large") == 30, "the new member has each batch")
+        else:
+            refused = new.try_command("package", "move", "large/core", "second")
+            assert "Finish the upgrade" in refused.text
         retired = new.request(
             "POST",
             "/api/repos/large/packages/core/retire",

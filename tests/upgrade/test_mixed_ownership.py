@@ -1,4 +1,4 @@
-"""A cluster keeps its storage and backup directories through an upgrade from 0.3.0."""
+"""A cluster keeps its storage and backup directories through an upgrade."""
 
 import json
 from pathlib import Path
@@ -17,12 +17,13 @@ def assert_owner(cluster):
         assert node.operator("GET", "/storage/status")["ownership"] == "owned"
 
 
-def test_an_upgrade_and_a_failover_need_no_claim(tmp_path):
+@releases.previous_and(releases.FOURTH)
+def test_an_upgrade_and_a_failover_need_no_claim(tmp_path, release):
     shared, separate = tmp_path / "backups", tmp_path / "backups-of-hub3"
     cluster = members.start(
         tmp_path,
         3,
-        root=releases.check_out(releases.FOURTH),
+        root=releases.check_out(release),
         own={"hub3": {"HEXHUB_BACKUP_DIR": str(separate)}},
         HEXHUB_README_PICTURES="false",
         STORAGE_PATH=str(tmp_path / "storage"),
@@ -34,8 +35,11 @@ def test_an_upgrade_and_a_failover_need_no_claim(tmp_path):
         first, *rest = cluster
         first.create_user("mara")
         key = first.create_key("mara", "api")
-        # Before 0.5.0, a publish can fail because the nodes use the same temporary file.
-        until(lambda: first.publish(package("acorn"), key).status == 201, "a publish")
+        if releases.is_before(release, releases.SIXTH):
+            # Before 0.5.0, a publish can fail because the nodes use the same temporary file.
+            until(lambda: first.publish(package("acorn"), key).status == 201, "a publish")
+        else:
+            first.must_publish(package("acorn"), key)
         assert_owner(cluster)
         for node in rest:
             upgrade(node, cluster)

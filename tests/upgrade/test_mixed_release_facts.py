@@ -20,7 +20,8 @@ DURING = [f"during_{number}" for number in range(8)]
 REMOVED = [f"removed_{number}" for number in range(8)]
 
 
-def test_both_releases_enforce_each_others_facts(tmp_path):
+@releases.previous_and(releases.FIFTH)
+def test_both_releases_enforce_each_others_facts(tmp_path, release):
     upstream = HexUpstream("hexpm", vendor=False)
     for name in (*BEFORE, *DURING, *REMOVED):
         upstream.publish(name, "0.9.0")
@@ -34,7 +35,7 @@ def test_both_releases_enforce_each_others_facts(tmp_path):
         stack.callback(server.shutdown)
         (tmp_path / "upstream.pem").write_bytes(PEM)
         settings = mirroring(f"http://127.0.0.1:{server.server_port}", tmp_path / "upstream.pem")
-        root = releases.check_out(releases.FIFTH)
+        root = releases.check_out(release)
         members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **settings)
         stack.callback(members.stop)
         members.wait_until_healthy()

@@ -1,4 +1,4 @@
-"""Upgrading a busy 0.3.0 cluster with a long history of CI jobs, and revoking access meanwhile."""
+"""Upgrading a busy cluster with a long history of CI jobs, and revoking access meanwhile."""
 
 import json
 import subprocess
@@ -63,8 +63,9 @@ def creating_keys(node, key):
         thread.join()
 
 
-def test_busy_cluster_revokes_during_its_upgrade_and_finishes_it(tmp_path):
-    root = releases.check_out(releases.FOURTH)
+@releases.previous_and(releases.FOURTH)
+def test_busy_cluster_revokes_during_its_upgrade_and_finishes_it(tmp_path, release):
+    root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", RATE_LIMITS="false")
 
     def statuses(credential):

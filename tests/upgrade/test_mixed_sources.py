@@ -1,4 +1,4 @@
-"""The current command prefetches a Git dependency through a 0.4.0 member."""
+"""The current command prefetches a Git dependency through an older member."""
 
 import json
 from contextlib import ExitStack
@@ -8,11 +8,12 @@ from tests.support.origins import Origin
 from tests.upgrade import releases
 
 
-def test_an_older_member_caches_the_commit_and_is_reported_as_not_scanning(tmp_path):
+@releases.previous_and(releases.FIFTH)
+def test_an_older_member_caches_the_commit_and_is_reported_if_it_cannot_scan(tmp_path, release):
     with ExitStack() as stack:
         origin = stack.enter_context(Origin(tmp_path / "origin").serve())
         commit = origin.repository("acme/lib").commit({"a": b""})
-        node = RunningNode(tmp_path, {}, root=releases.check_out(releases.FIFTH))
+        node = RunningNode(tmp_path, {}, root=releases.check_out(release))
         stack.callback(node.stop)
         node.command("mirror", "source", "add", f"{origin.url}/acme")
         lock = tmp_path / "mix.lock"
@@ -25,5 +26,8 @@ def test_an_older_member_caches_the_commit_and_is_reported_as_not_scanning(tmp_p
         output = node.command("--hub", node.url, "mirror", "add", "--lock", str(lock), "--json")
 
         rows = json.loads(output)["files"]
-        assert [each["status"] for each in rows] == ["fetched", "external"]
-        assert "upgrade every member" in rows[1]["reason"]
+        if releases.is_before(release, releases.SIXTH):
+            assert [each["status"] for each in rows] == ["fetched", "external"]
+            assert "upgrade every member" in rows[1]["reason"]
+        else:
+            assert [each["status"] for each in rows] == ["fetched"]

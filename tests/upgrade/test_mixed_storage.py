@@ -1,4 +1,4 @@
-"""Storage verification in a cluster with a 0.3.0 member, and its report on real nodes."""
+"""Storage verification in a cluster with an older member, and its report on real nodes."""
 
 from contextlib import ExitStack
 
@@ -20,8 +20,9 @@ def findings(node):
     ]
 
 
-def test_an_older_member_is_not_verified_and_a_mistyped_prefix_is_reported(tmp_path):
-    old = releases.check_out(releases.FOURTH)
+@releases.previous_and(releases.FOURTH)
+def test_sharing_with_an_older_member_and_a_mistyped_prefix_are_reported(tmp_path, release):
+    old = releases.check_out(release)
     with ExitStack() as stack:
         minio = Minio(tmp_path / "minio")
         minio.start()
@@ -37,12 +38,15 @@ def test_an_older_member_is_not_verified_and_a_mistyped_prefix_is_reported(tmp_p
 
         upgrade(correct, cluster)
         correct.must_publish(package("mixed"), key)
-        assert sharing(correct) == "unverified"
-        assert any(
-            f"{older.name} runs a release before 0.4.0" in each for each in findings(correct)
-        )
-        refused = correct.try_command("storage", "migration", "start", "--to", "local")
-        assert (refused.code, "runs 0.3.0" in refused.stderr) == (5, True)
+        if releases.is_before(release, releases.FIFTH):
+            assert sharing(correct) == "unverified"
+            assert any(
+                f"{older.name} runs a release before 0.4.0" in each for each in findings(correct)
+            )
+            refused = correct.try_command("storage", "migration", "start", "--to", "local")
+            assert (refused.code, "runs 0.3.0" in refused.stderr) == (5, True)
+        else:
+            until(lambda: sharing(correct) == sharing(older) == "verified", "verified sharing")
 
         odd.environment["S3_BUCKET_PATH"] = "hbu"
         upgrade(odd, cluster)

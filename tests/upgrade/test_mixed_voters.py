@@ -1,4 +1,4 @@
-"""Voters are replaced with the real commands while the others run 0.3.0."""
+"""Voters are replaced with the real commands while the others run an earlier release."""
 
 import json
 from contextlib import ExitStack
@@ -12,8 +12,9 @@ from tests.upgrade.test_rolling_upgrade import upgrade
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 
 
-def test_voters_change_under_an_older_leader(tmp_path):
-    code = releases.check_out(releases.FOURTH)
+@releases.previous_and(releases.FOURTH)
+def test_voters_change_under_an_older_leader(tmp_path, release):
+    code = releases.check_out(release)
     with ExitStack() as stack:
         members = start(tmp_path, 3, root=code, **SETTINGS)
         stack.callback(members.stop)
@@ -28,7 +29,8 @@ def test_voters_change_under_an_older_leader(tmp_path):
             old.must_publish(content, key)
         upgrade(new, members)
         new.command("cluster", "transfer", old.name)
-        assert "unknown" in new.command("cluster", "status", "--wait")
+        status = new.command("cluster", "status", "--wait")
+        assert ("unknown" in status) == releases.is_before(release, releases.FIFTH)
 
         dead.kill()
         waited = new.try_command("cluster", "status", "--wait", "--timeout", "0")
@@ -43,7 +45,7 @@ def test_voters_change_under_an_older_leader(tmp_path):
         added.command("cluster", "join", f"{old.name}@127.0.0.1:{old.environment['CLUSTER_PORT']}")
         until(lambda: "membership.join" in str(added.operator("GET", "/audit")), "the record")
         assert new.command("cluster", "leave") == "hub1 has left the cluster"
-        # The older node would leave without copying, so the command runs on the newer one.
+        # A 0.3.0 node would leave without copying, so the command runs on the newer one.
         added.operator("POST", "/users/mara/admin", admin=True)
         added.environment["HEXHUB_API_KEY"] = added.create_key("mara", "admin", name="ops")
         left = added.command("--hub", old.url, "--node", old.name, "cluster", "leave", "--json")

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from tests.upgrade import public_api
-from tests.upgrade.releases import ALL, check_out
+from tests.upgrade.releases import ALL, check_out, label
 
 
 def is_compatible(old, new):
@@ -23,7 +23,7 @@ def is_compatible(old, new):
     ) and all(optional or [name, kind, False] in before for name, kind, optional in after)
 
 
-@pytest.mark.parametrize("commit", list(ALL.values()), ids=list(ALL))
+@pytest.mark.parametrize("commit", ALL, ids=label)
 def test_public_names_and_arguments_still_exist(commit):
     release = check_out(commit)
     output = subprocess.check_output(

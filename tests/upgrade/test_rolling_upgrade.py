@@ -3,8 +3,6 @@
 import re
 from datetime import timedelta
 
-import pytest
-
 from hexhub import __version__
 from hexhub.clock import utc_now
 from hexhub.schema import schema
@@ -83,15 +81,9 @@ def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):
         members.stop()
 
 
-@pytest.mark.parametrize(
-    ("release", "old_schema"),
-    [
-        pytest.param(releases.THIRD, 2, id="0.2.0"),
-        pytest.param(releases.FOURTH, 3, id="0.3.0"),
-        pytest.param(releases.FIFTH, 4, id="0.4.0"),
-    ],
-)
-def test_a_rolling_upgrade_fails_no_request(tmp_path, release, old_schema):
+@releases.previous_and(*releases.ALL[2:])
+def test_a_rolling_upgrade_fails_no_request(tmp_path, release):
+    old_schema = releases.SCHEMAS[releases.VERSIONS[release]]
     old = releases.check_out(release)
     members = start(tmp_path, 3, root=old, HEXHUB_README_PICTURES="false")
     try:

@@ -27,7 +27,7 @@ from tests.upgrade.write_saved_files import (
     mirror_settings,
 )
 
-RELEASES = list(releases.ALL.values())
+RELEASES = releases.ALL
 WITH_CONFIGURATION = [commit for commit in RELEASES if commit != releases.FIRST]
 SINCE_0_4 = [commit for commit in RELEASES if commit not in BEFORE_0_4]
 OFFLINE = {"OFFLINE": "true", "REPOSITORY_VENDOR_KEY": "license key"}
@@ -52,7 +52,7 @@ def offline_mirror(saved):
     return mirror_settings(f"http://127.0.0.1:{free_port()}", saved / "upstream.pem") | OFFLINE
 
 
-@pytest.mark.parametrize("commit", RELEASES)
+@pytest.mark.parametrize("commit", RELEASES, ids=releases.label)
 def test_exports_work_on_a_new_hub(commit, tmp_path):
     saved = saved_by(commit, tmp_path)
     with running(tmp_path, offline_mirror(saved)) as node:
@@ -72,7 +72,7 @@ def test_exports_work_on_a_new_hub(commit, tmp_path):
             assert yaml.safe_load(node.command("export")) == expected
 
 
-@pytest.mark.parametrize("commit", WITH_CONFIGURATION)
+@pytest.mark.parametrize("commit", WITH_CONFIGURATION, ids=releases.label)
 def test_an_attestation_and_hub_yaml_match_the_upgraded_hub(commit, tmp_path):
     saved = saved_by(commit, tmp_path)
     (saved / "core.tar").write_bytes(package("core"))
@@ -136,7 +136,7 @@ def restore(saved):
 
 
 @pytest.mark.parametrize("origin", ["data directory", "backup"])
-@pytest.mark.parametrize("commit", SINCE_0_4)
+@pytest.mark.parametrize("commit", SINCE_0_4, ids=releases.label)
 def test_mirror_state_survives_an_upgrade(commit, origin, tmp_path):
     saved = saved_by(commit, tmp_path)
     if origin == "backup":
@@ -157,7 +157,7 @@ def test_mirror_state_survives_an_upgrade(commit, origin, tmp_path):
         assert statuses == [404, 503]
 
 
-@pytest.mark.parametrize("commit", SINCE_0_4)
+@pytest.mark.parametrize("commit", SINCE_0_4, ids=releases.label)
 def test_a_format_2_mirror_export_is_imported(commit, tmp_path):
     saved = saved_by(commit, tmp_path)
     with tarfile.open(saved / "mirror-2.tar") as export:

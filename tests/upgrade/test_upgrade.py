@@ -14,7 +14,6 @@ from click.testing import CliRunner
 
 from hexhub.cli import hexhub
 from hexhub.clock import utc_now
-from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.schema import schema
 from tests.hexhub.packages import docs, package
 from tests.support.members import Members, start
@@ -26,7 +25,7 @@ from tests.upgrade.write import ACKNOWLEDGED, HERE, MOVED_VERSIONS, PASSPHRASE, 
 
 FORMATS = sorted(path.name.removeprefix("fingerprint-") for path in HERE.glob("fingerprint-*"))
 WITH_UNFINISHED_MOVE = [
-    name for name in FORMATS if SCHEMA_OF_RELEASE.get(name.partition("-")[2], 1) >= 4
+    name for name in FORMATS if releases.SCHEMAS.get(name.partition("-")[2], 1) >= 4
 ]
 
 
@@ -174,7 +173,7 @@ def test_a_dry_run_reports_the_migration_and_changes_nothing(number: str, tmp_pa
     environ = {"DATA_DIR": str(tmp_path / "data"), "SECRET_KEY_BASE": SECRET}
     said = CliRunner(env=environ).invoke(hexhub, ["serve", "--dry-run"])
     assert said.exit_code == 0, said.output
-    stored = SCHEMA_OF_RELEASE.get(number.partition("-")[2], 1)
+    stored = releases.SCHEMAS.get(number.partition("-")[2], 1)
     assert f"format 1, schema {stored}" in said.output
     value = json.loads(
         CliRunner(env=environ).invoke(hexhub, ["serve", "--dry-run", "--json"]).output
@@ -232,8 +231,10 @@ def base(request: pytest.FixtureRequest) -> Path:
 def bases(*in_ci: str) -> pytest.MarkDecorator:
     """Run a test from every earlier release. Those not named are in the `long` tier."""
     params = [
-        pytest.param(commit, id=name, marks=() if name in in_ci else pytest.mark.long)
-        for name, commit in releases.ALL.items()
+        pytest.param(
+            commit, id=releases.label(commit), marks=() if commit in in_ci else pytest.mark.long
+        )
+        for commit in releases.ALL
     ]
     return pytest.mark.parametrize("base", params, indirect=True)
 
@@ -274,12 +275,12 @@ def _everywhere(members: Members, key: str, written: list[str]) -> None:
         assert inner.body == package("inner")
 
 
-@bases("third", "fourth", "previous")
+@bases(*releases.ALL[2:])
 def test_a_rolling_upgrade_replicates_writes_and_revocations(base: Path, tmp_path: Path) -> None:
     _upgrade(tmp_path, base, ROOT)
 
 
-@bases("fourth", "previous")
+@bases(*releases.ALL[3:])
 def test_a_rolling_upgrade_to_incremented_format_versions(base: Path, tmp_path: Path) -> None:
     _upgrade(tmp_path, base, raise_numbers(tmp_path / "tomorrow"))
 

@@ -14,6 +14,12 @@ from tests.upgrade.test_upgrade import FORMATS, unpack
 from tests.upgrade.write import HERE, SECRET
 
 MIGRATED = f"the data is at schema {schema.number}, and no migration is pending"
+RECORDED_VERSIONS = [
+    version
+    for commit, version in releases.VERSIONS.items()
+    if not releases.is_before(commit, releases.SIXTH)
+]
+"""These releases record that they created a hub."""
 
 
 def report(node):
@@ -30,7 +36,9 @@ def test_saved_data_is_migrated_and_every_action_is_checked(number, tmp_path):
         findings, actions = report(node)
         assert findings["schema"]["said"].startswith(MIGRATED)
         assert (findings["upgrade"]["level"], actions) == ("ok", [])
-        assert node.operator("GET", "/cluster")["first_release"] == ""
+        version = number.partition("-")[2]
+        recorded = version if version in RECORDED_VERSIONS else ""
+        assert node.operator("GET", "/cluster")["first_release"] == recorded
     finally:
         assert node.stop() == 0
 
@@ -63,8 +71,9 @@ def test_a_rolling_upgrade_reports_the_migration_and_then_the_actions(tmp_path):
         findings, actions = report(first)
         assert (findings["upgrade"]["level"], actions) == ("ok", [])
 
-        first.root = releases.check_out(releases.FIFTH)  # only the CLI
-        assert "has a quorum" in first.command("cluster", "status")
-        assert report(first)[0]["versions"]["level"] == "ok"
+        for release in (releases.FIFTH, releases.PREVIOUS):
+            first.root = releases.check_out(release)  # only the CLI
+            assert "has a quorum" in first.command("cluster", "status")
+            assert report(first)[0]["versions"]["level"] == "ok"
     finally:
         members.stop()

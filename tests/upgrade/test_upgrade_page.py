@@ -1,4 +1,4 @@
-"""The commands of docs/operations/upgrade.md upgrade the previous release, and roll it back."""
+"""The commands of docs/operations/upgrade.md upgrade an earlier release, and roll it back."""
 
 import re
 import shlex
@@ -36,9 +36,10 @@ def run_block(block, node, release, folder):
 
 
 @pytest.mark.parametrize("count", [1, 3])
-def test_the_procedure_and_its_rollback(tmp_path, count):
+@releases.previous_and(releases.FIFTH)
+def test_the_procedure_and_its_rollback(tmp_path, count, release):
     backup, install, wait, status, doctor = re.findall(r"```sh\n(.*?)```", PAGE, re.S)
-    old = releases.check_out(releases.PREVIOUS)
+    old = releases.check_out(release)
     members = start(tmp_path, count, together=count > 1, root=old, HEXHUB_README_PICTURES="false")
     try:
         members.wait_until_healthy()

@@ -28,7 +28,7 @@ def archives():
         folder = Path(os.environ.get("HEXHUB_TEST_IMAGES", temporary))
         contexts = {
             f"hexhub:{__version__}": ROOT,
-            "hexhub:0.4.0": releases.check_out(releases.FIFTH),
+            f"hexhub:{releases.PREVIOUS_VERSION}": releases.check_out(releases.PREVIOUS),
             "pause:1": _context(Path(temporary, "pause"), PAUSE),
             "haproxy:lts": _context(Path(temporary, "haproxy"), HAPROXY),
         }

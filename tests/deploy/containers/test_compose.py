@@ -13,6 +13,7 @@ from tests.deploy import manual
 from tests.deploy.containers import machine
 from tests.deploy.containers.client import CREATE_KEY, Client
 from tests.support.node import ROOT
+from tests.upgrade.releases import PREVIOUS_VERSION
 
 pytestmark = pytest.mark.long
 
@@ -71,7 +72,7 @@ def start_cluster(shell, version=__version__):
 
 def test_a_single_node_keeps_its_data_through_an_upgrade(shell):
     start = section("Docker Compose")[0]
-    shell(start.replace(__version__, "0.4.0"))
+    shell(start.replace(__version__, PREVIOUS_VERSION))
     client = connect(shell, "hexhub")
     shell(start)
     client.assert_hub_is_whole()
@@ -79,7 +80,7 @@ def test_a_single_node_keeps_its_data_through_an_upgrade(shell):
 
 
 def test_an_upgrade_from_the_last_release_fails_no_fetch(shell):
-    client = start_cluster(shell, "0.4.0")
+    client = start_cluster(shell, PREVIOUS_VERSION)
     shell(*section("Back up with Compose"))
     with client.traffic("upgrade") as (fetches, _):
         shell(*section("Upgrade with Compose"))

@@ -15,6 +15,7 @@ from tests.deploy.containers.client import CREATE_KEY, Client
 from tests.deploy.test_kubernetes_page import BACKUPS
 from tests.support.node import ROOT
 from tests.support.polling import until
+from tests.upgrade.releases import PREVIOUS_VERSION
 
 pytestmark = pytest.mark.long
 
@@ -119,7 +120,8 @@ def test_the_same_command_repairs_the_plain_manifests(shell):
 
 
 def test_an_upgrade_from_the_last_release_fails_no_fetch(shell, released_charts):
-    shell(install_command(released_charts["0.4.0"]).replace(f"={__version__}", "=0.4.0"))
+    install = install_command(released_charts[PREVIOUS_VERSION])
+    shell(install.replace(f"={__version__}", f"={PREVIOUS_VERSION}"))
     client = connect(shell)
     upgrade, _ = section("Upgrade and roll back")
     with client.traffic("upgrade") as (fetches, _):
