@@ -38,8 +38,11 @@ def gleam_dependencies(url: str, release: Release, pinned: Sequence[Release] | N
 
 
 def rebar3_dependency(target: Target) -> str:
-    """The rebar.config `deps` term for the target package."""
-    return f"{{deps, [{dependencies.rebar(target.package, target.package, target.version)}]}}."
+    """The rebar.config terms for the target package, and for its organization."""
+    deps = f"{{deps, [{dependencies.rebar(target.package, target.package, target.version)}]}}."
+    if not target.private:
+        return deps
+    return f'{deps}\n{{hex, [{{repos, [#{{name => <<"hexpm:{target.repository}">>}}]}}]}}.'
 
 
 def rebar3_plugin(_target: Target) -> str:

@@ -3,8 +3,8 @@
 Steps are shell commands that run in order, and stop at the first failure. Outside a laptop, they
 read the API key from the variable HUB_KEY.
 
-Only this module decides how a tool is configured, from the hub's settings and the reader's
-organizations.
+Only this module and `rebar3_script` decide how a tool is configured, from the hub's settings and
+the reader's organizations.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 from hexhub.formats import git_names
 from hexhub.schema import PUBLIC
+from hexhub.snippets import rebar3_script
 from hexhub.snippets.target import Target
 
 KEY = '"$HUB_KEY"'
@@ -169,55 +170,10 @@ def rebar3(target: Target) -> Recipe:
 
 
 def _rebar3_script(target: Target, key: str) -> str:
-    """Return the command that writes rebar3's global script, with the Erlang expression `key`.
-
-    rebar3 3.19 reads the URL of `hexpm` only from HEX_CDN. The script sets that variable itself, so
-    no shell can have the key without the URL and send it to hex.pm. It also removes HEX_MIRROR,
-    with which rebar3 3.28 replaces every URL and verifies no signatures. rebar3 merges entries by
-    name, so the script omits one that the project points at another server, such as a vendor's.
-    """
-
-    def entry(name: str, url: str, *fields: str) -> str:
-        return f"  Hub#{{{', '.join([_field('name', name), _field('repo_url', url), *fields])}}}"
-
-    with_key = "repo_key => Key"
-    entries = [
-        entry(name, f"{target.url}/repos/{name}", _field("api_repository", name), with_key)
-        for name in target.organizations
-    ]
-    for vendor in target.vendors:
-        url = f"{target.url}/upstreams/{vendor.name}"
-        entries.append(entry(vendor.name, url, with_key, _public_key(vendor.public_key)))
-    # Last, because rebar3 takes a package from the first repository that has its name, and anyone
-    # can publish a vendor's name on hex.pm.
-    public_access = [] if target.anonymous_read else [with_key]
-    entries.append(entry(PUBLIC, f"{target.url}/repo", *public_access))
-    lines = [
-        REBAR3_MARKER,
-        f'os:putenv("HEX_CDN", "{target.url}/repo"),',
-        '[os:unsetenv("HEX_" ++ A ++ "MIRROR" ++ B) || A <- ["", "TRUSTED_"], B <- ["", "_URL"]],',
-        *([f"Key = {key},"] if target.needs_key else []),
-        f"Hub = #{{{_field('api_url', f'{target.url}/api')}, {_public_key(target.public_key)}}},",
-        "Repos = [",
-        *",\n".join(entries).splitlines(),
-        "],",
-        'Project = case file:consult("rebar.config") of {ok, Terms} -> Terms; _ -> [] end,',
-        "Elsewhere = [N || {hex, H} <- Project, {repos, Rs} <- H, #{name := N, repo_url := U} <- Rs,",
-        f'  N /= <<"{PUBLIC}">>, string:prefix(U, "{target.url}/") == nomatch],',
-        "Used = [R || #{name := N} = R <- Repos, not lists:member(N, Elsewhere)],",
-        "Hex = [{repos, Used} | proplists:get_value(hex, CONFIG, [])],",
-        "lists:keystore(hex, 1, CONFIG, {hex, Hex}).",
-    ]
+    """Return the command that writes rebar3's global script, with the Erlang expression `key`."""
+    lines = [REBAR3_MARKER, *rebar3_script.render(target, key)]
     quoted = "".join(f" \\\n  '{line}'" for line in lines)
     return f"printf '%s\\n' > {REBAR3_SCRIPT}{quoted}"
-
-
-def _field(name: str, value: str) -> str:
-    return f'{name} => <<"{value}">>'
-
-
-def _public_key(pem: str) -> str:
-    return _field("repo_public_key", "\\n".join(pem.strip().splitlines()))
 
 
 def gleam(target: Target) -> Recipe:

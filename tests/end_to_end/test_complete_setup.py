@@ -46,6 +46,11 @@ def packages(name, origin):
         yield tarball(f"{prefix}_{name}", "1.0.0", files)
 
 
+def selector(*organizations):
+    entries = ", ".join(f'#{{name => <<"hexpm:{each}">>}}' for each in organizations)
+    return f"{{hex, [{{repos, [{entries}]}}]}}.\n"
+
+
 class Lab:
     """A hub with an upstream, two organizations and a vendor, and a member who reads /setup."""
 
@@ -108,7 +113,7 @@ class Lab:
         (project / "src").mkdir()
         (project / "src/shop.app.src").write_text('{application,shop,[{vsn,"1.0.0"}]}.\n')
         deps = ", ".join([*(f"erl_{each}" for each in ORIGINS), *erlang])
-        (project / "rebar.config").write_text(f"{{deps, [{deps}]}}.\n")
+        (project / "rebar.config").write_text(f"{{deps, [{deps}]}}.\n{selector('acme', 'zeta')}")
         toml = f'name = "shop"\nversion = "1.0.0"\n[dependencies]\n{gleam}\n'
         (project / "gleam.toml").write_text(toml)
         path = f"{self.hex.home / 'bin'}:{rebar3.path_with(self.version)}"
@@ -223,8 +228,7 @@ def test_a_laptop_that_was_configured_before(tmp_path, version):
         stored.write_text(re.sub(r"'\$repos',\s*#\{", lambda _: entry, stored.read_text()))
         (configuration / "rebar.config").write_text("{hex, [{doc, edoc}]}.\n")
         own = rebar3.Repository("acme", f"{url}/repos/acme", lab.node.public_key()).term()
-        with (laptop.directory / "rebar.config").open("a") as file:
-            file.write(f"{{hex, [{{repos, [{own}]}}]}}.\n")
+        replace_in(laptop.directory / "rebar.config", '#{name => <<"hexpm:acme">>}', own)
         assert "for hex.pm" in stored.read_text()
         exported = f"export HEX_CDN={url} HEX_MIRROR={url}"
 
@@ -263,7 +267,7 @@ def test_rebar3_sends_no_key_to_a_vendor_that_the_project_names(tmp_path, versio
         lab.open_page()
         laptop = lab.machine("laptop")
         own = rebar3.Repository("oban", url, PEM.decode()).term()
-        config = f"{{deps, [erl_core]}}.\n{{hex, [{{repos, [{own}]}}]}}.\n"
+        config = "{deps, [erl_core]}.\n" + selector("acme", "zeta").replace("[#", f"[{own}, #")
         (laptop.directory / "rebar.config").write_text(config)
 
         laptop.run(f"{lab.block('rebar3, Laptop: Run once')}\nrebar3 get-deps")

@@ -16,6 +16,10 @@ SIGN_OUT_NOTE = (
     "The hub replaces hex.pm for mix on this machine, also for publishing, and mix is signed out."
 )
 REBAR3_NOTE = "rebar3 then starts its output with lines that name this script."
+REBAR3_ORGANIZATIONS_NOTE = (
+    "List only the organizations that this project uses, in one hex term. "
+    "rebar3 takes a package from the first one that has its name."
+)
 TRUSTED_NOTE = (
     "First add the source repository as a trusted publisher of the package or organization."
 )
@@ -176,7 +180,8 @@ def _ci(target: Target, tool: str) -> Step:
 
 def _dependency(target: Target, tool: str, gleam_entries: str | None) -> Step:
     if tool != "gleam":
-        return _step(target, f"{tool}-dependency", "Add a dependency")
+        note = REBAR3_ORGANIZATIONS_NOTE if tool == "rebar3" and target.private else ""
+        return _step(target, f"{tool}-dependency", "Add a dependency", note)
     note = (
         "Versions are pinned, not resolved. List every package from this hub under [dependencies], "
         "including transitive ones. Each package's page shows its complete list."

@@ -1,0 +1,103 @@
+"""The rebar3 setup on a laptop with a global plugin, and with one name in two organizations."""
+
+import re
+
+import pytest
+
+from tests.end_to_end.test_complete_setup import fetched, packages, running_lab, selector
+from tests.support import setup_page
+from tests.support.packages import rebar3_project, tarball
+from tests.support.source_registry import Registry
+
+SETUP = "rebar3, Laptop: Run once"
+PLUGIN = b"""-module(probe).
+-export([init/1]).
+init(State) ->
+    [report(Name, State) || Name <- [<<"acme">>, <<"hexpm:acme">>]],
+    {ok, State}.
+report(Name, State) ->
+    try rebar_hex_repos:get_repo_config(Name, State) of
+        {ok, #{api_url := Url}} -> io:format("found ~s at ~s~n", [Name, Url])
+    catch throw:_ -> ok
+    end.
+"""
+"""Repeats the two lookups of `rebar3 hex publish --repo acme`, which crashes if both succeed."""
+
+
+@pytest.fixture(
+    scope="module", params=["oldest-true", "oldest-false", "current-true", "current-false"]
+)
+def lab(request, tmp_path_factory):
+    plugin = tarball("probe", "1.0.0", rebar3_project("probe", "1.0.0") | {"src/probe.erl": PLUGIN})
+    with running_lab(tmp_path_factory.mktemp("lab"), *request.param.split("-"), [plugin]) as lab:
+        key = lab.node.create_key("mara", "api", name="namesake")
+        for body in packages("core", "zeta"):
+            lab.node.must_publish(body, key, "zeta")
+        lab.open_page()
+        yield lab
+
+
+@pytest.fixture
+def laptop(lab, request):
+    machine = lab.machine(request.node.originalname)
+    machine.run(lab.block(SETUP))
+    return machine
+
+
+def fetch(laptop, config):
+    """Resolve a new project. The laptop retains rebar3's cache from the earlier ones."""
+    (laptop.directory / "rebar.config").write_text(config)
+    output = laptop.try_run("rm -rf _build rebar.lock; rebar3 get-deps")
+    return output, fetched(laptop, "rebar3")
+
+
+def test_a_global_plugin_comes_from_the_hub_and_finds_one_publishing_target(lab, laptop):
+    personal = '{plugins, [probe]}.\n{rebar_packages_cdn, "https://repo.hex.pm"}.\n'
+    (laptop.home / ".config/rebar3/rebar.config").write_text(personal)
+
+    output, _ = fetch(laptop, selector("acme"))
+
+    assert lab.outside.requests == []
+    assert set(re.findall(r"found (.*)", output.text)) == {f"hexpm:acme at {lab.node.url}/api"}
+
+
+def test_a_project_uses_only_the_organizations_that_it_lists(laptop):
+    for name in ("zeta", "acme"):
+        assert fetch(laptop, "{deps, [erl_core]}.\n" + selector(name))[1] == {"core": name}
+    for name in ("erl_tools", "erl_pro"):  # of zeta, and of its vendor
+        output, installed = fetch(laptop, f"{{deps, [{name}]}}.\n" + selector("acme"))
+        assert (output.code, installed) == (1, {})
+
+    output, installed = fetch(laptop, "{deps, [erl_core]}.\n")
+    assert (output.code, installed) == (1, {})
+    assert "rebar.config lists no organization" in output.stderr
+    assert fetch(laptop, "{deps, [erl_mirrored]}.\n")[1] == {"mirrored": "upstream"}
+
+
+def test_the_only_organization_is_the_default_unless_a_project_lists_another(lab, laptop):
+    page = lab.browser.get("/setup?repository=zeta").body.decode()
+    key = lab.node.create_key("mara", "repository:zeta", name="zeta")
+    laptop.run(setup_page.block(page, SETUP).replace('"KEY"', f'"{key}"'))
+
+    assert fetch(laptop, "{deps, [erl_core, erl_pro]}.\n")[1] == {"core": "zeta", "pro": "oban"}
+    output, installed = fetch(laptop, "{deps, [erl_core]}.\n" + selector("acme"))
+    assert (output.code, installed) == (1, {})
+
+
+@pytest.mark.parametrize("name", ["zeta", "other"])
+def test_an_organization_on_another_server_receives_no_key(lab, name):
+    laptop, server, received = lab.machine(name), Registry(name), []
+    laptop.run(lab.block(SETUP))
+    server.respond = lambda path, authorization: received.append(authorization) or (404, {}, b"")
+    with server.serve() as url:
+        entries = selector(name, "acme").replace(">>}", f'>>, repo_url => <<"{url}">>}}', 1)
+        output, installed = fetch(laptop, "{deps, [erl_core]}.\n" + entries)
+
+    assert installed == {"core": "acme"}, output.text
+    assert set(received) == {None}
+
+
+def test_the_diagnostic_script_reports_a_setup_that_omits_global_plugins(lab, laptop):
+    script = laptop.home / ".config/rebar3/rebar.config.script"
+    script.write_text(re.sub(r".*rebar_packages_cdn.*\n", "", script.read_text()))
+    assert "BAD   rebar3 has the setup of HexHub 0.5.0" in laptop.try_run(lab.doctor()).text
