@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 from collections import Counter
@@ -79,6 +80,14 @@ def test_blocks_say_what_they_are() -> None:
         for block in re.findall(r"^ *```.*?^ *```$", page.read_text("utf-8"), flags=re.M | re.S)
         if block.lstrip().startswith("```\n")
     ] == []
+
+
+def test_the_readme_has_no_shell_comments() -> None:
+    """Interactive zsh, the default shell of macOS, passes a comment to the command as arguments."""
+    blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text("utf-8"), re.M | re.S)
+    assert blocks
+    for block in blocks:
+        assert shlex.split(block, comments=True) == shlex.split(block)
 
 
 def test_nothing_refers_to_a_document_that_is_not_here() -> None:
