@@ -14,6 +14,7 @@ from hexhub.cli.diagnostics import (
     checks_cluster,
     checks_local,
     checks_network,
+    checks_sandbox,
     checks_sso,
     checks_upgrade,
 )
@@ -32,7 +33,9 @@ from hexhub.schema import PUBLIC
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
 NOT_FOUND = 3
 PROBE_TIMEOUT_S = 4.0
-MACHINE_CHECKS = "settings, disk, file limit, key files, certificate, DNS, bucket, SMTP, upstream"
+MACHINE_CHECKS = (
+    "settings, disk, file limit, sandbox, key files, certificate, DNS, bucket, SMTP, upstream"
+)
 
 
 REJECTED_SHOWN = 5
@@ -58,6 +61,7 @@ def _check_all(options: Options, skipped: set[str]) -> Iterator[Finding]:
     yield from checks_local.check_files_and_variables(options.local)
     yield from checks_local.check_disk(config, options.node_dir)
     yield from checks_local.check_file_limit()
+    yield from checks_sandbox.check_worker()
     yield from checks_local.check_root_secret(config)
     yield from checks_local.check_key_files(config)
     yield from checks_local.check_certificate(config)

@@ -13,6 +13,8 @@ from typing import Any, BinaryIO, TypeAlias
 import msgspec.msgpack
 
 ADDRESS_SPACE_MAX = 2 * 1024**3
+HAS_MEMORY_LIMIT = "has_memory_limit"
+"""A task kind that every worker supports."""
 AFTER_IMPORT_S = 0.05
 """Delay before the next attempt to interrupt a task that timed out during an import."""
 
@@ -25,7 +27,10 @@ class _TimeLimitExceeded(BaseException):
 
 def run(work: Handlers) -> None:
     """Run tasks until standard input closes. `work` maps task kinds to handlers."""
-    resource.setrlimit(resource.RLIMIT_AS, (ADDRESS_SPACE_MAX, ADDRESS_SPACE_MAX))
+    # macOS refuses a limit below the mapped size, which a new Python process already exceeds.
+    with contextlib.suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_AS, (ADDRESS_SPACE_MAX, ADDRESS_SPACE_MAX))
+    work = {**work, HAS_MEMORY_LIMIT: _has_memory_limit}
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     signal.signal(signal.SIGPROF, _interrupt_task)
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # exit silently if the node was killed
@@ -36,6 +41,10 @@ def run(work: Handlers) -> None:
         body = msgspec.msgpack.encode(_run_task(work, task))
         sink.write(len(body).to_bytes(4, "big") + body)
         sink.flush()
+
+
+def _has_memory_limit() -> bool:
+    return 0 <= resource.getrlimit(resource.RLIMIT_AS)[0] <= ADDRESS_SPACE_MAX
 
 
 def _run_task(work: Handlers, task: dict[str, Any]) -> tuple[bool, Any]:
