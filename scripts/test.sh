@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Run the tests: ./scripts/test.sh [--release | --long] [--cov] [--install] [pytest arguments]
-#   --release  the slower release tests and the full property tests; CI runs them second
+# Run the tests: ./scripts/test.sh [--gate | --release | --long] [--cov] [--install] [pytest arguments]
+#   --gate     the release tests in .ci/gate.txt, with the current Hex and rebar3
+#   --release  all release tests and the full property tests
 #   --long     every test
 #   --cov      report branch coverage of the code that runs in the test processes
 #   --install  install the external programs even though only some tests are selected
@@ -42,6 +43,10 @@ selects_tests() {
 options=() tier=default install=
 while :; do
   case ${1:-} in # the last -m overrides the one in pyproject.toml
+    --gate)
+      options+=(-m "release and not smoke and not long" --selection=.ci/gate.txt) tier=gate
+      export TEST_CLIENTS=current
+      ;;
     --release) options+=(-m "(release or hypothesis) and not long") tier=release ;;
     --long) options+=(-m "long or not long") tier=release ;;
     --cov) options+=(--cov=hexhub --cov=cluster --cov-branch --cov-report=term:skip-covered) ;;

@@ -4,12 +4,14 @@
 
 # PROGRAM or PROGRAM:PACKAGE
 APT_PROGRAMS=(git chromium-headless-shell)
+APT_GATE_PROGRAMS=(rebar3 haproxy curl openssl ip:iproute2)
 APT_RELEASE_PROGRAMS=(
-  rebar3 nginx haproxy caddy faketime curl jq npm openssl groff:groff-base
-  systemd-analyze:systemd ip:iproute2 buildah mmdebstrap mkfs.ext4:e2fsprogs
+  nginx "${APT_GATE_PROGRAMS[@]}" caddy faketime jq npm groff:groff-base
+  systemd-analyze:systemd buildah mmdebstrap mkfs.ext4:e2fsprogs
 )
+CONDA_GATE_PROGRAMS=(gleam minio:minio-server)
 CONDA_RELEASE_PROGRAMS=(
-  gleam minio:minio-server helm:kubernetes-helm kubectl:kubernetes-client actionlint
+  "${CONDA_GATE_PROGRAMS[@]}" helm:kubernetes-helm kubectl:kubernetes-client actionlint
   kube-apiserver:kubernetes-server kube-controller-manager:kubernetes-server etcd prometheus
 )
 NEWEST_PYTHON=3.15
@@ -31,10 +33,14 @@ install_test_environment() {
   ensure_installed dev
 }
 
-# install_test_programs default|release
+# install_test_programs default|gate|release
 install_test_programs() {
   install_apt_programs "${APT_PROGRAMS[@]}"
   install_hex_clients "$1"
+  if [ "$1" = gate ]; then
+    install_apt_programs "${APT_GATE_PROGRAMS[@]}"
+    install_conda_programs tools "${CONDA_GATE_PROGRAMS[@]}"
+  fi
   [ "$1" = release ] || return 0
   install_apt_programs "${APT_RELEASE_PROGRAMS[@]}"
   # The production page installs this package, which python3.N-venv alone does not satisfy.
@@ -146,24 +152,26 @@ install_newest() {
   ln -sf "../$2/$4/$1" "$PROGRAMS_DIR/bin/newest-$1"
 }
 
-# install_hex_clients default|release: private copies of Debian 13's Hex (2.0.6) and, for the
-# release tier, of Debian testing's Hex and rebar3.
+# install_hex_clients default|gate|release: private copies of Debian 13's Hex (2.0.6) and, beyond
+# the default tier, of Debian testing's Hex and rebar3.
 install_hex_clients() {
   mkdir -p "$PROGRAMS_DIR"
   {
     ! command -v flock >/dev/null || flock 9 # several checkouts may share PROGRAMS_DIR
     [ -d "$OLDEST_MIX_HOME/archives" ] || install_oldest_hex "$OLDEST_MIX_HOME" || true
-    [ "$1" != release ] || [ -d "$CURRENT_MIX_HOME/archives" ] ||
+    [ "$1" = default ] || [ -d "$CURRENT_MIX_HOME/archives" ] ||
       install_current_hex "$CURRENT_MIX_HOME" || true
-    [ "$1" != release ] || [ -x "$CURRENT_REBAR3_HOME/bin/rebar3" ] ||
+    [ "$1" = default ] || [ -x "$CURRENT_REBAR3_HOME/bin/rebar3" ] ||
       install_current_rebar3 "$CURRENT_REBAR3_HOME" || true
   } 9>"$PROGRAMS_DIR/mix.lock"
 }
 
-# Tests use the developer's mix if it has Hex, and otherwise the oldest client.
+# Unless TEST_CLIENTS is `current`, tests use the developer's mix if it has Hex, or the oldest one.
 select_mix() {
   local each found=()
-  if [ -d "$OLDEST_MIX_HOME/archives" ] && ! (cd / && HEX_OFFLINE=1 mix hex.info) </dev/null >/dev/null 2>&1; then
+  if [ "${TEST_CLIENTS:-}" = current ]; then
+    export PATH="$CURRENT_MIX_HOME/bin:$PATH" MIX_HOME="$CURRENT_MIX_HOME"
+  elif [ -d "$OLDEST_MIX_HOME/archives" ] && ! (cd / && HEX_OFFLINE=1 mix hex.info) </dev/null >/dev/null 2>&1; then
     export PATH="$OLDEST_MIX_HOME/bin:$PATH" MIX_HOME="$OLDEST_MIX_HOME"
   fi
   for each in "$OLDEST_MIX_HOME"/archives/hex-* "$CURRENT_MIX_HOME"/archives/hex-*; do

@@ -9,18 +9,27 @@ import pytest
 
 DEFAULT_TIER = frozenset({"git", "chromium-headless-shell", "mix"})
 """The programs that scripts/test_programs.sh installs for the default tier."""
+GATE = DEFAULT_TIER | {"rebar3", "escript", "haproxy", "curl", "openssl", "ip", "gleam", "minio"}
+"""The same for the gate. Debian's rebar3 depends on escript."""
 
 FRUGAL_ERLANG = {"ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"}
 """By default, Erlang's idle schedulers spin, which takes CPU time from the other tests."""
 
 in_default_tier = False
 """Whether the current test belongs to the default tier."""
+in_gate = False
+"""Whether this run is the gate. An installed program must not hide that a new machine lacks it."""
 
 
 def require(program: str) -> None:
     """Skip without it on a developer's machine; fail in CI, where it has to be."""
     if in_default_tier and program not in DEFAULT_TIER:
         pytest.fail(f"the default tier does not install {program}: mark this test `release`")
+    if in_gate and program not in GATE:
+        pytest.fail(
+            f"the gate does not install {program}: remove this test from .ci/gate.txt, "
+            "or add the program to scripts/test_programs.sh and tests/programs.py"
+        )
     if shutil.which(program) is not None:
         return
     not_installed(program)

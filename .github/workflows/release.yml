@@ -8,7 +8,12 @@ permissions:
   contents: read
 
 jobs:
+  gate:
+    uses: ./.github/workflows/ci.yml
+  full:
+    uses: ./.github/workflows/full.yml
   build:
+    needs: [gate, full]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     steps:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests import programs
 from tests.ci.selection import GATE, Selection
 
 SLOWEST_FILES = 15
@@ -22,6 +23,7 @@ def is_gate(config):
 
 
 def pytest_configure(config):
+    programs.in_gate = is_gate(config)
     if (file := config.getoption("selection")) is not None:
         try:
             config.stash[_selection] = Selection.read(Path(file))

@@ -5,16 +5,18 @@ from pathlib import Path
 
 import yaml
 
+from tests.ci.selection import PARTS
 from tests.programs import require
 
 WORKFLOW = Path(__file__).resolve().parents[2] / ".github/workflows/ci.yml"
 RELEASE = WORKFLOW.with_name("release.yml")
+FULL = WORKFLOW.with_name("full.yml")
 
 
 def test_the_workflows_pass_actionlint():
     require("actionlint")
     done = subprocess.run(
-        ["actionlint", WORKFLOW, RELEASE], capture_output=True, text=True, check=False
+        ["actionlint", *WORKFLOW.parent.iterdir()], capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -22,14 +24,33 @@ def test_the_workflows_pass_actionlint():
 def test_the_workflow_runs_the_pipeline_with_the_full_history():
     (job,) = yaml.safe_load(WORKFLOW.read_text())["jobs"].values()
     assert job["steps"][0]["with"]["fetch-depth"] == 0
-    assert job["steps"][-1] == {"run": ".ci/run"}
+    assert job["steps"][-1] == {
+        "run": '.ci/run ${PART:+--full "$PART"}',
+        "env": {"PART": "${{ inputs.part }}"},
+    }
+
+
+def test_every_part_runs_each_night_even_if_another_fails():
+    workflow = yaml.safe_load(FULL.read_text())
+    ((schedule,), (job,)) = workflow[True]["schedule"], workflow["jobs"].values()
+    assert schedule["cron"].endswith(" * * *")
+    assert job["strategy"] == {"fail-fast": False, "matrix": {"part": ["default", *PARTS]}}
+    assert job["with"] == {"part": "${{ matrix.part }}"}
+    # Parts in one group would cancel each other.
+    assert "inputs.part" in yaml.safe_load(WORKFLOW.read_text())["concurrency"]["group"]
+
+
+def test_a_release_waits_for_the_gate_and_the_full_run():
+    jobs = yaml.safe_load(RELEASE.read_text())["jobs"]
+    assert "if" not in jobs["build"]
+    awaited = {Path(jobs[name]["uses"]).name for name in jobs["build"]["needs"]}
+    assert awaited == {WORKFLOW.name, FULL.name}
 
 
 def test_a_version_tag_runs_the_release_script_without_write_permissions():
     workflow = yaml.safe_load(RELEASE.read_text())
     assert workflow[True] == {"push": {"tags": ["v*"]}}  # YAML 1.1 reads `on` as true
     assert workflow["permissions"] == {"contents": "read"}
-    (job,) = workflow["jobs"].values()
-    build, upload = job["steps"][-2:]
+    build, upload = workflow["jobs"]["build"]["steps"][-2:]
     assert build["run"] == './scripts/release.sh "$GITHUB_REF" dist'
     assert upload["with"]["path"] == "dist/"

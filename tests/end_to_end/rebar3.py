@@ -12,6 +12,8 @@ from tests.programs import FRUGAL_ERLANG, not_installed, require
 from tests.support.node import Output, run
 from tests.support.processes import Started
 
+DEFAULT = os.environ.get("TEST_CLIENTS") or "oldest"
+
 
 def require_rebar3() -> None:
     """Skip without rebar3 on a developer's machine; fail in CI, where it has to be."""
@@ -58,7 +60,7 @@ class Rebar3Project:
     """
 
     def __init__(
-        self, directory: Path, deps: str, repositories: list[Repository], version: str = "oldest"
+        self, directory: Path, deps: str, repositories: list[Repository], version: str = DEFAULT
     ) -> None:
         """`deps` is the Erlang list of the `deps` option."""
         self.directory = directory / "project"

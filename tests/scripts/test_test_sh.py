@@ -173,6 +173,17 @@ def test_other_runs_install_only_the_programs_of_the_default_tier(checkout, mach
     )
 
 
+def test_the_gate_installs_only_its_programs(checkout, machine):
+    for program in (*programs.GATE, "caddy", "faketime", "jq", "npm"):
+        (checkout.bin / program).unlink(missing_ok=True)
+    code, output, _ = checkout.run("test.sh", "--gate")
+    assert (code, "--selection=.ci/gate.txt" in output) == (0, True)
+    services = ("policy", "systemctl", "invoke-rc.d", "update-rc.d")
+    installed = " ".join(each for each in calls(machine) if not each.startswith(services))
+    packages = {"ip": "iproute2", "minio": "minio-server", "escript": "rebar3"}
+    assert set(installed.split()) == {packages.get(each, each) for each in programs.GATE - {"mix"}}
+
+
 def test_the_release_tier_installs_ip_for_its_network_namespaces(checkout, machine):
     (checkout.bin / "ip").unlink()
     assert checkout.run("test.sh", "--release")[0] == 0
