@@ -40,14 +40,17 @@ def gleam_dependencies(url: str, release: Release, pinned: Sequence[Release] | N
 def rebar3_dependency(target: Target) -> str:
     """The rebar.config terms for the target package, and for its organization."""
     deps = f"{{deps, [{dependencies.rebar(target.package, target.package, target.version)}]}}."
-    if not target.private:
-        return deps
-    return f'{deps}\n{{hex, [{{repos, [#{{name => <<"hexpm:{target.repository}">>}}]}}]}}.'
+    return f"{deps}\n{{hex, [{_rebar3_organization(target)}]}}." if target.private else deps
 
 
-def rebar3_plugin(_target: Target) -> str:
+def rebar3_plugin(target: Target) -> str:
     """The rebar.config entries for the publishing plugin."""
-    return "{project_plugins, [rebar3_hex]}.\n{hex, [{doc, edoc}]}."
+    organization = f", {_rebar3_organization(target)}" if target.private else ""
+    return f"{{project_plugins, [rebar3_hex]}}.\n{{hex, [{{doc, edoc}}{organization}]}}."
+
+
+def _rebar3_organization(target: Target) -> str:
+    return f'{{repos, [#{{name => <<"hexpm:{target.repository}">>}}]}}'
 
 
 def rebar3_repository(target: Target) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from hexhub.schema import PUBLIC
 from hexhub.snippets.target import Target
 
+ANY_ORGANIZATION = f'<<"{PUBLIC}:", _/binary>>'
 ORGANIZATION_ENTRY = f'<<"{PUBLIC}:", O/binary>>'
 """Matches or builds the entry name of organization O."""
 
@@ -29,8 +30,9 @@ def render(target: Target, key: str) -> list[str]:
         *([f"Key = {key},"] if target.needs_key else []),
         f'Hub = #{{api_url => <<"{target.url}/api">>, {_public_key(target.public_key)}}},',
         'Project = case file:consult("rebar.config") of {ok, Terms} -> Terms; _ -> [] end,',
-        "Listed = [R || {hex, H} <- Project, {repos, Rs} <- H, R <- Rs],",
-        "Elsewhere = [N || #{name := N, repo_url := U} <- Listed,",
+        "Entries = fun(Config) -> [R || {hex, H} <- Config, {repos, Rs} <- H, R <- Rs] end,",
+        f"Global = [R || #{{name := {ANY_ORGANIZATION}}} = R <- Entries(CONFIG)],",
+        "Elsewhere = [{N, R} || #{name := N, repo_url := U} = R <- Entries(Project) ++ Global,",
         f'  N /= <<"{PUBLIC}">>, string:prefix(U, "{target.url}/") == nomatch],',
         *(_select_organizations(target) if target.private else []),
         *(_organization_entries(target) if target.private else []),
@@ -38,8 +40,8 @@ def render(target: Target, key: str) -> list[str]:
         f"Repos = {' ++ '.join(groups)},",
         # Another server must not receive the key. rebar3 merges entries by name, and an
         # organization's entry inherits the fields of `hexpm`.
-        "Used = [R || #{name := N} = R <- Repos, not lists:member(N, Elsewhere)] ++",
-        f'  [#{{name => N, repo_key => undefined}} || <<"{PUBLIC}:", _/binary>> = N <- Elsewhere],',
+        "Used = [R || #{name := N} = R <- Repos, not lists:keymember(N, 1, Elsewhere)] ++",
+        f"  [maps:merge(#{{repo_key => undefined}}, R) || {{{ANY_ORGANIZATION}, R}} <- Elsewhere],",
         "Hex = [{repos, Used} | proplists:get_value(hex, CONFIG, [])],",
         f'Cdn = {{rebar_packages_cdn, "{url}"}},',
         "lists:keystore(hex, 1, lists:keystore(rebar_packages_cdn, 1, CONFIG, Cdn), {hex, Hex}).",
@@ -50,17 +52,19 @@ def _select_organizations(target: Target) -> list[str]:
     """Bind `Selected` to the organizations that the project lists, or else to the only one.
 
     rebar3 takes a package from the first repository that has its name. Any user can add the reader
-    to an organization, so none of several is a safe default.
+    to an organization, so none of several is a safe default. Global plugins have no project, so
+    the global rebar.config can list organizations too.
     """
     mirrored = [vendor.name for vendor in target.vendors if vendor.is_organization]
     without_vendors = f" -- {_binaries(mirrored)}" if mirrored else ""
-    default = "Organizations"
+    listed, default = "Entries(Project)", "Organizations"
     if target.other_organizations:
+        listed += " ++ Global"
         warning = f"HexHub: rebar.config lists no organization, so only public packages are used. See {target.url}/setup"
         default = f'io:format(standard_error, "~s~n", ["{warning}"]), []'
     return [
         f"Organizations = {_binaries(target.organizations)},",
-        "Names = [N || #{name := N} <- Listed] -- Elsewhere,",
+        f"Names = [N || #{{name := N}} <- {listed}, not lists:keymember(N, 1, Elsewhere)],",
         "Unprefixed = [O || O <- Names, lists:member(O, Organizations)],",
         f"Selected = case Unprefixed ++ [O || {ORGANIZATION_ENTRY} <- Names]{without_vendors} of",
         f"  [] -> {default};",

@@ -84,17 +84,40 @@ def test_the_only_organization_is_the_default_unless_a_project_lists_another(lab
     assert (output.code, installed) == (1, {})
 
 
-@pytest.mark.parametrize("name", ["zeta", "other"])
-def test_an_organization_on_another_server_receives_no_key(lab, name):
-    laptop, server, received = lab.machine(name), Registry(name), []
-    laptop.run(lab.block(SETUP))
-    server.respond = lambda path, authorization: received.append(authorization) or (404, {}, b"")
-    with server.serve() as url:
-        entries = selector(name, "acme").replace(">>}", f'>>, repo_url => <<"{url}">>}}', 1)
-        output, installed = fetch(laptop, "{deps, [erl_core]}.\n" + entries)
+def test_globally_listed_organizations_follow_those_of_the_project(laptop):
+    (laptop.home / ".config/rebar3/rebar.config").write_text(selector("acme"))
+    _, installed = fetch(laptop, "{deps, [erl_core, erl_forked]}.\n" + selector("zeta"))
+    assert installed == {"core": "zeta", "forked": "acme"}
 
-    assert installed == {"core": "acme"}, output.text
-    assert set(received) == {None}
+
+def test_the_publishing_step_selects_its_organization(lab, laptop):
+    terms = lab.block("rebar3, Laptop, Publish a package: Add")
+    output, _ = fetch(laptop, terms.replace("rebar3_hex", "probe") + "\n")
+    assert set(re.findall(r"found (\S+)", output.text)) == {"hexpm:acme"}
+
+
+def test_an_organization_on_another_server_receives_no_key(lab, laptop):
+    server, received = Registry("other"), set()
+
+    def respond(path, authorization):
+        received.add((path.split("/")[1], authorization))
+        return 404, {}, b""
+
+    server.respond = respond
+    with server.serve() as url:
+
+        def entries(*names):
+            return re.sub(
+                r'hexpm:(\w+)">>', rf'\g<0>, repo_url => <<"{url}/\1">>', selector(*names)
+            )
+
+        (laptop.home / ".config/rebar3/rebar.config").write_text(entries("global"))
+        output, _ = fetch(laptop, "{deps, [missing]}.\n" + entries("zeta", "other"))
+
+    assert "Package not found in any repo" in output.text
+    # rebar3 3.28 does not contact an organization's own URL.
+    contacted = ("zeta", "other", "global") if lab.version == "oldest" else ()
+    assert received == {(name, None) for name in contacted}
 
 
 def test_the_diagnostic_script_reports_a_setup_that_omits_global_plugins(lab, laptop):
