@@ -9,7 +9,17 @@ import pytest
 
 DEFAULT_TIER = frozenset({"git", "chromium-headless-shell", "mix"})
 """The programs that scripts/test_programs.sh installs for the default tier."""
-GATE = DEFAULT_TIER | {"rebar3", "escript", "haproxy", "curl", "openssl", "ip", "gleam", "minio"}
+GATE = DEFAULT_TIER | {
+    "rebar3",
+    "escript",
+    "haproxy",
+    "curl",
+    "npm",
+    "openssl",
+    "ip",
+    "gleam",
+    "minio",
+}
 """The same for the gate. Debian's rebar3 depends on escript."""
 
 FRUGAL_ERLANG = {"ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"}
