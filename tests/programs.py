@@ -14,6 +14,7 @@ GATE = DEFAULT_TIER | {
     "escript",
     "haproxy",
     "curl",
+    "jq",
     "npm",
     "openssl",
     "ip",

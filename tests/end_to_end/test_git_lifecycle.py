@@ -92,7 +92,8 @@ def test_an_older_member_publishes_revokes_and_reads_pins(tmp_path, release):
         assert clone(new, key, tmp_path / "clone") == [commit(OLD)]
 
         for writer, count in ((old, int(serves_git)), (new, 1)):
-            lock = manifest(writer.environment["HEXHUB_URL"], commit(OLD), "1.0.0")
+            remote = writer if serves_git else new  # each member has its own URL
+            lock = manifest(remote.environment["HEXHUB_URL"], commit(OLD), "1.0.0")
             assert writer.request("PUT", f"{PROJECT}/lock", key=key, body=lock).status < 300
             for reader in cluster:
                 assert reader.request("GET", PROJECT, key=key).status == 200

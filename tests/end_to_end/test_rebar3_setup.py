@@ -52,13 +52,14 @@ def fetch(laptop, config):
 
 
 def test_a_global_plugin_comes_from_the_hub_and_finds_one_publishing_target(lab, laptop):
-    personal = '{plugins, [probe]}.\n{rebar_packages_cdn, "https://repo.hex.pm"}.\n'
-    (laptop.home / ".config/rebar3/rebar.config").write_text(personal)
+    for cdn in ("", '{rebar_packages_cdn, "https://repo.hex.pm"}.\n'):
+        (laptop.home / ".config/rebar3/rebar.config").write_text("{plugins, [probe]}.\n" + cdn)
+        laptop.run("rm -rf ~/.cache/rebar3")
 
-    output, _ = fetch(laptop, selector("acme"))
+        output, _ = fetch(laptop, selector("acme"))
 
-    assert lab.outside.requests == []
-    assert set(re.findall(r"found (.*)", output.text)) == {f"hexpm:acme at {lab.node.url}/api"}
+        assert lab.outside.requests == []
+        assert set(re.findall(r"found (.*)", output.text)) == {f"hexpm:acme at {lab.node.url}/api"}
 
 
 def test_a_project_uses_only_the_organizations_that_it_lists(laptop):

@@ -10,6 +10,7 @@ import yaml
 from hexhub.snippets import Target, render
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import mix_home, write_project
+from tests.programs import require
 from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball
 
@@ -25,6 +26,12 @@ JOB = {
     "environment": "release",
     "run_id": "1827",
 }
+
+
+@pytest.fixture(autouse=True)
+def _programs():
+    for program in ("curl", "jq"):
+        require(program)
 
 
 def test_a_package_with_a_private_dependency_is_published_with_its_docs(

@@ -174,7 +174,7 @@ def test_other_runs_install_only_the_programs_of_the_default_tier(checkout, mach
 
 
 def test_the_gate_installs_only_its_programs(checkout, machine):
-    for program in (*programs.GATE, "caddy", "faketime", "jq"):
+    for program in (*programs.GATE, "caddy", "faketime"):
         (checkout.bin / program).unlink(missing_ok=True)
     code, output, _ = checkout.run("test.sh", "--gate")
     assert (code, "--selection=.ci/gate.txt" in output) == (0, True)

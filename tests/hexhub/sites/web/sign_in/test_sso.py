@@ -59,6 +59,14 @@ def rows(hub, record):
         return list(view.scan(record))
 
 
+async def test_the_pending_cookie_survives_the_redirect_from_another_site(browser):
+    """The browser tests cannot detect `Strict`, because their provider is on the hub's host."""
+    await browser.get("/login/sso")
+    assert browser.set_cookies
+    for cookie in browser.set_cookies:
+        assert {"HttpOnly", "SameSite=Lax"} <= set(cookie.split("; "))
+
+
 async def test_the_first_sign_in_makes_an_account_and_the_next_finds_it(hub, acme, browser):
     page = await browser.get("/login?return=/orgs")
     assert "Sign in with Acme" in page.text
