@@ -8,6 +8,8 @@ from tests.support.node import RunningNode
 from tests.support.packages import tarball
 
 ONLY_LINUX = {
+    # First, because importing `socket` chooses asyncio's selector.
+    "select": "epoll EPOLL* POLLMSG POLLRDHUP",
     "os": "O_TMPFILE O_DIRECT O_PATH O_NOATIME MFD_* EFD_* GRND_* POSIX_FADV_* RWF_* SCHED_* SPLICE_* XATTR_* "
     "copy_file_range eventfd fdatasync getrandom getresuid getresgid getxattr listxattr memfd_create "
     "pidfd_open pipe2 posix_fadvise posix_fallocate removexattr sched_* setresuid setresgid setxattr "
@@ -16,7 +18,6 @@ ONLY_LINUX = {
     "SCM_CREDENTIALS SOCK_CLOEXEC SOCK_NONBLOCK SO_BINDTODEVICE SO_DOMAIN SO_INCOMING_CPU SO_MARK "
     "SO_PASSCRED SO_PEERCRED SO_PRIORITY SO_PROTOCOL TCP_CORK TCP_DEFER_ACCEPT TCP_INFO TCP_KEEPIDLE "
     "TCP_LINGER2 TCP_QUICKACK TCP_SYNCNT TCP_USER_TIMEOUT",
-    "select": "epoll EPOLL* POLLMSG POLLRDHUP",
     "signal": "SIGPOLL SIGPWR SIGRTMAX SIGRTMIN pidfd_send_signal sigtimedwait sigwaitinfo",
     "time": "CLOCK_BOOTTIME CLOCK_TAI pthread_getcpuclockid",
     "resource": "prlimit RLIMIT_NICE RLIMIT_OFILE RLIMIT_RTPRIO RLIMIT_SIGPENDING RUSAGE_THREAD",
