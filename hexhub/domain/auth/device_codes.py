@@ -132,7 +132,20 @@ def poll(
 
     Raises OauthRefused, including while the authorization is pending.
     """
-    row = tx.get(DeviceCode, code_hash) if code_hash else None
+    row, session = find_approved(tx, client, code_hash, now)
+    former = tx.get(Token, row.token) if row.token else None
+    if former is not None:
+        tokens.revoke(tx, former, now)
+    issued = tokens.issue(tx, mint, client, session, row.granted, now)
+    _change(tx, row, token=issued.row.jti)
+    return issued
+
+
+def find_approved(
+    view: View, client: OauthClient, code_hash: str | None, now: datetime
+) -> tuple[DeviceCode, Session]:
+    """Return a client's approved authorization and its session. Raises OauthRefused."""
+    row = view.get(DeviceCode, code_hash) if code_hash else None
     if row is None:
         raise OauthRefused("invalid_grant", "Invalid device code")
     if row.client != client.client_id:
@@ -141,17 +154,12 @@ def poll(
         raise OauthRefused("access_denied", "Authorization denied by user")
     if row.expires_at <= now:
         raise OauthRefused("expired_token", "Device code has expired")
-    session = tx.get(Session, row.session) if row.session else None
+    session = view.get(Session, row.session) if row.session else None
     if row.state == PENDING:
         raise OauthRefused("authorization_pending", "Authorization pending")
     if session is None:
         raise OauthRefused("invalid_grant", "Invalid device code")
-    former = tx.get(Token, row.token) if row.token else None
-    if former is not None:
-        tokens.revoke(tx, former, now)
-    issued = tokens.issue(tx, mint, client, session, row.granted, now)
-    _change(tx, row, token=issued.row.jti)
-    return issued
+    return row, session
 
 
 def newest_pending(view: View, now: datetime) -> DeviceCode | None:

@@ -63,6 +63,14 @@ CLI = OauthClient(
 )
 """The client of `hexhub login`. A stored row cannot replace it."""
 
+SETUP = OauthClient(
+    client_id="c41f6a52-7d08-4e3b-b6a9-2f95d0e8a713",
+    name="HexHub setup",
+    grants=(DEVICE,),
+    scopes=("api:read", "repositories"),
+)
+"""The client of `hexhub-setup`, which receives an API key. A stored row cannot replace it."""
+
 LOCAL_MCP = OauthClient(
     client_id="5d0c7f0e-3b6a-4c59-9a41-8e2f6b1d7c34",
     name="Local MCP client",
@@ -99,10 +107,9 @@ def get_client(view: View, client_id: object) -> OauthClient | None:
     if not isinstance(client_id, str) or not UUID.fullmatch(client_id.lower()):
         return None
     client_id = client_id.lower()
-    if client_id == LOCAL_MCP.client_id:
-        return LOCAL_MCP
-    if client_id == CLI.client_id:
-        return CLI
+    for client in (LOCAL_MCP, CLI, SETUP):
+        if client_id == client.client_id:
+            return client
     return view.get(OauthClient, client_id) or SEEDED.get(client_id)
 
 

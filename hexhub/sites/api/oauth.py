@@ -6,13 +6,14 @@ import base64
 import re
 import secrets
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import TypeAlias
 
 from aiohttp.web import Response, StreamResponse
 
 from cluster import NoLeader, OutcomeUnknown
 from hexhub.domain.accounts import scopes, sessions
-from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients, tokens
+from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients, setup_keys, tokens
 from hexhub.domain.auth.device_codes import Codes
 from hexhub.domain.auth.tokens import IssuedTokens
 from hexhub.errors import OauthRefused, Unauthenticated
@@ -144,10 +145,30 @@ async def token(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         client = oauth_clients.find(view, _text(call, "client_id"))
     oauth_clients.require_grant(client, name)
+    if client is oauth_clients.SETUP:
+        return await _issue_setup_key(call)
     if name != oauth_clients.KEY:
         secret = _text(call, "client_secret")
         oauth_clients.require_secret(client, call.hub.secret_hash(secret) if secret else None)
     return token_response(call, await grant(call, client))
+
+
+async def _issue_setup_key(call: Call) -> Response:
+    hub, code = call.hub, _text(call, "device_code")
+    secret = hub.new_secret()
+    await hub.store.transact(
+        setup_keys.issue,
+        call.origin,
+        hub.secret_hash(code) if code else None,
+        hub.secret_hash(secret),
+        call.now,
+    )
+    lifetime = int(setup_keys.LIFETIME.total_seconds())
+    response = responses.plain(
+        call, {"access_token": secret, "token_type": "bearer", "expires_in": lifetime}
+    )
+    response.headers.update(NO_STORE)
+    return response
 
 
 async def _by_device_code(call: Call, client: OauthClient) -> IssuedTokens:
@@ -229,9 +250,13 @@ GRANTS: dict[str, Grant] = {
 
 @routes.post("/oauth/revoke", allow=access.OPEN)
 async def revoke(call: Call) -> StreamResponse:
-    """Revoke a token pair. Always returns an empty 200, as OAuth requires."""
+    """Revoke a token pair or a setup key. Always returns an empty 200, as OAuth requires."""
     presented, client_id = _text(call, "token"), _text(call, "client_id")
-    if presented is not None and client_id is not None:
+    if presented is not None and client_id == oauth_clients.SETUP.client_id:
+        with suppress(Unauthenticated):
+            call.actor = auth.key_actor(call, presented)
+            await call.hub.store.transact(setup_keys.revoke_own, call.origin, call.now)
+    elif presented is not None and client_id is not None:
         await call.hub.store.transact(
             tokens.revoke_presented, call.hub.keys.token_key, presented, client_id, call.now
         )

@@ -93,6 +93,7 @@ def _consent(call: Call, row: DeviceCode, wrong: str | None = None, status: int 
         code=_dashed(row.user_code),
         client=client,
         administers=row.client == scopes.CLI_CLIENT_ID,
+        issues_key=client is oauth_clients.SETUP,
         choices=[
             {
                 "scope": scope,
@@ -138,4 +139,5 @@ async def submit_consent(call: Call) -> StreamResponse:
         )
     except Invalid as error:
         return _consent(call, row, str(error.errors["scopes"]), 422)
-    return pages.page("sign_in/device_done.html", approved=True)
+    issues_key = row.client == oauth_clients.SETUP.client_id
+    return pages.page("sign_in/device_done.html", approved=True, issues_key=issues_key)
