@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [default, aged-hub, application, clients, cluster, deploy, operations, setup, upgrade]
+        part: [default, aged-hub, application, clients, cluster, deploy, operations, profiles, setup, upgrade]
     uses: ./.github/workflows/ci.yml
     with:
       part: ${{ matrix.part }}

@@ -302,7 +302,11 @@ def client(options: Options, url: str | None) -> None:
     mirrors = "yes" if has_mirror else "no"
     add = snippets.render("mix-repository", snippets.Target("$URL", "ORG", "$FINGERPRINT"))
     filled = Template(text).substitute(
-        url=given, fingerprint=fingerprint, mirrors=mirrors, add_repository=add
+        url=given,
+        fingerprint=fingerprint,
+        mirrors=mirrors,
+        add_repository=add,
+        profile=snippets.profile_name(given),
     )
     click.echo(filled, nl=False)
 

@@ -82,6 +82,7 @@ from hexhub.schema import FormerUser, User, schema
 from hexhub.search import Catalogue, DocsSearch
 from hexhub.sites import (
     api,
+    client_setup,
     git,
     hexdocs,
     mcp,
@@ -124,6 +125,7 @@ def router(docs_host: str | None = None) -> Router:
             *api.routes(),
             *operator.remote_routes(),
             *repo.all_routes(),
+            *client_setup.routes.under(""),
             *git.routes.under(""),
             *source_site.routes.under(""),
             *scim.routes.under(""),

@@ -18,12 +18,13 @@ from hexhub.snippets import (
     commands,
     config_files,
     dependency_bots,
-    organizations,
+    recipes,
     setups,
 )
+from hexhub.snippets.setup_script import profile_name
 from hexhub.snippets.target import KEY_PLACEHOLDER, Target, Vendor
 
-__all__ = ["CATALOG", "KEY_PLACEHOLDER", "Snippet", "Target", "Vendor", "render"]
+__all__ = ["CATALOG", "KEY_PLACEHOLDER", "Snippet", "Target", "Vendor", "profile_name", "render"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +52,12 @@ CATALOG = {
             (setups.ci, ""),
         )
     },
+    "profile": Snippet(recipes.laptop_profile),
+    "profile-machine": Snippet(commands.profile_machine),
+    "profile-status": Snippet(commands.profile_status),
+    "mix-selector": Snippet(config_files.mix_selector, "config/config.exs"),
+    "mix-api-url": Snippet(config_files.mix_api_url, "mix.exs"),
+    "rebar3-selector": Snippet(config_files.rebar3_selector, "rebar.config.script"),
     "mix-repository": Snippet(commands.mix_repository),
     "mix-upstream": Snippet(commands.mix_upstream),
     "mix-dependency": Snippet(config_files.mix_dependency, "mix.exs"),
@@ -61,9 +68,7 @@ CATALOG = {
     "mix-owner": Snippet(commands.mix_owner),
     "mix-policy": Snippet(commands.mix_policy),
     "mix-replace-key": Snippet(commands.mix_replace_key),
-    "mix-sign-in": Snippet(organizations.sign_in),
-    "organization-dependency": Snippet(organizations.dependency, "mix.exs"),
-    "organization-fetch": Snippet(organizations.fetch),
+    "organization-dependency": Snippet(config_files.organization_dependency, "mix.exs"),
     "rebar3-refresh": Snippet(commands.rebar3_refresh),
     "rebar3-repository": Snippet(config_files.rebar3_repository, "rebar.config"),
     "rebar3-dependency": Snippet(config_files.rebar3_dependency, "rebar.config"),

@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from textwrap import indent
 
+from hexhub.schema import PUBLIC
 from hexhub.snippets import commands, recipes, setups
 from hexhub.snippets.target import Target
 
@@ -54,7 +55,7 @@ def github_trusted(target: Target) -> str:
 def github_workload(target: Target) -> str:
     """A GitHub workflow that fetches and publishes with the workload identity of Hex 2.6."""
     publish = commands.mix_task(target, "hex.publish") + " --yes"
-    prepare = [*recipes.install_builds(target), *recipes.replace_hexpm(target)]
+    prepare = recipes.machine_profile(replace(target, repository=PUBLIC))
     step = _run([*prepare, "mix deps.get", publish])
     return _github_with_id_token(
         target, f"{step}  env:\n    HEX_WORKLOAD_IDENTITY_AUDIENCE: {target.url}\n"

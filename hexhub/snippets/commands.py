@@ -20,6 +20,16 @@ def mix_task(target: Target, task: str) -> str:
     )
 
 
+def profile_machine(target: Target) -> str:
+    """The commands that select the hub's profile for every project in this shell."""
+    return " &&\n".join(recipes.machine_profile(target))
+
+
+def profile_status(target: Target) -> str:
+    """The command that checks the profile and the current project."""
+    return f"{recipes.saved_script(target)} status"
+
+
 def mix_repository(target: Target) -> str:
     """The command that adds only this organization to mix."""
     return recipes.add_organization(target, target.repository, target.read_key)

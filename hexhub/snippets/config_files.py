@@ -8,13 +8,33 @@ from collections.abc import Sequence
 from hexhub.domain.catalog import snippets as dependencies
 from hexhub.formats import git_names
 from hexhub.schema import Release
-from hexhub.snippets import commands
+from hexhub.snippets import commands, setup_script
 from hexhub.snippets.target import Target
 
 
 def mix_dependency(target: Target) -> str:
     """The mix.exs dependency entry for the target package."""
     return dependencies.mix(target.repository, target.package, target.package, target.version)
+
+
+def organization_dependency(target: Target) -> str:
+    """The same entry as it is written for a hex.pm organization."""
+    return f'{{:{target.package}, "~> 1.0", organization: "{target.repository}"}}'
+
+
+def mix_selector(target: Target) -> str:
+    """The lines with which a mix project selects the hub's profile."""
+    return setup_script.render_file(setup_script.MIX_SELECTOR, target.url)
+
+
+def rebar3_selector(target: Target) -> str:
+    """The lines with which a rebar3 project selects the hub's profile."""
+    return setup_script.render_file(setup_script.REBAR3_SELECTOR, target.url)
+
+
+def mix_api_url(target: Target) -> str:
+    """The project option that prevents publishing to hex.pm, even without a selector."""
+    return f'hex: [api_url: "{target.url}/api"],'
 
 
 def gleam_dependency(target: Target) -> str:

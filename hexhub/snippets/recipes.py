@@ -3,27 +3,23 @@
 Steps are shell commands that run in order, and stop at the first failure. Outside a laptop, they
 read the API key from the variable HUB_KEY.
 
-Only this module and `rebar3_script` decide how a tool is configured, from the hub's settings and
-the reader's organizations.
+mix and rebar3 use `setup_script`. Its profile replaces hex.pm, so on a hub without an upstream, mix
+only adds the private repositories.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
 from hexhub.formats import git_names
-from hexhub.schema import PUBLIC
-from hexhub.snippets import rebar3_script
-from hexhub.snippets.target import Target
+from hexhub.snippets import setup_script
+from hexhub.snippets.target import KEY_PLACEHOLDER, Target
 
 KEY = '"$HUB_KEY"'
-SIGN_OUT = "mix hex.user deauth"
-REBAR3_DIRECTORY = "~/.config/rebar3"
-REBAR3_SCRIPT = f"{REBAR3_DIRECTORY}/rebar.config.script"
-REBAR3_MARKER = "%% HexHub setup"
-REBAR3_SIGN_IN = '"hexpm|oauth'
-"""Matches the credentials in hex.config that rebar3 sends to whichever server is `hexpm`."""
+IMAGE_SCRIPT = "/var/tmp/hexhub-setup"
+IMAGE_PROFILE = "/var/tmp/hexhub"
+"""Writable by any user. ENV cannot refer to the home directory."""
 GLEAM_KEY_FILE = "~/.hexhub-git-key"
 
 
@@ -34,52 +30,124 @@ class Recipe:
     laptop: Sequence[str]
     """Configures a machine permanently, and stores the key."""
     undo: Sequence[str]
+    project: Sequence[str]
+    """Fetches a project's dependencies and allowed sources on a configured laptop."""
     job: Sequence[str]
-    """Configures a machine that is deleted after the build, and can store the key."""
-    image: Sequence[str]
-    """Configures an image, without the key."""
-    fetch: Sequence[str]
-    """Fetches a project's dependencies on a configured machine."""
+    """Configures a machine that is deleted after the build, and fetches."""
     image_fetch: Sequence[str]
-    """The same in an image, where it must leave no key behind."""
+    """Fetches in an image, and leaves no key behind."""
+    image: Sequence[str] = ()
+    """Configures an image first, without the key."""
+    image_downloads: Mapping[str, str] = field(default_factory=dict)
+    """The path for each URL. Slim images lack curl."""
+    image_variables: Mapping[str, str] = field(default_factory=dict)
 
 
 def mix(target: Target) -> Recipe:
     """Return the steps for mix. They are the same for Hex 2.0 to 2.6."""
-    install_hex, install_rebar3 = install_builds(target)
-    private = [add_organization(target, name, KEY) for name in target.organizations]
-    private += [add_vendor(target, each.name, each.fingerprint, KEY) for each in target.vendors]
-    undo = [f"mix hex.repo remove {name}" for name in _private_names(target)]
-    public, reset, authorize = [], [], []
-    if replaces_hexpm(target):
-        public = replace_hexpm(target)
-        private = [*authenticate_hexpm(target, KEY), *private]
-        # Hex sends stored credentials to whichever server is `hexpm`, and a mirror overrides that.
-        sign_out = [SIGN_OUT, "mix hex.config api_key --delete"]
-        mirrors = [f"mix hex.config {kind}mirror_url --delete" for kind in ("", "trusted_")]
-        reset = [*sign_out, *mirrors]
-        undo = [*sign_out, *undo, "mix hex.repo remove hexpm", "mix hex.config api_url --delete"]
-        # For `organization:`. Not on a laptop, because Hex 2.6 keeps this for only 25 minutes.
-        authorize = [
-            f"mix hex.organization auth {name} --key {KEY}" for name in target.hexpm_organizations
-        ]
+    if not replaces_hexpm(target):
+        return _private_repositories(target)
+    # rebar3 downloads a dependency's plugins while compiling it, which then needs the key.
+    with_key = [] if target.anonymous_read else ["mix deps.compile"]
+    return _with_profile(target, "mix deps.get", with_key)
+
+
+def rebar3(target: Target) -> Recipe:
+    """Return the steps for rebar3 3.19 to 3.28."""
+    return _with_profile(target, "rebar3 get-deps")
+
+
+def _with_profile(target: Target, fetch: str, with_key: Sequence[str] = ()) -> Recipe:
+    saved, in_image = saved_script(target), f"escript {IMAGE_PROFILE}/hexhub-setup"
+    arguments = _unattended_arguments(target)
+    fetch_in_image = [fetch, *with_key]
+    if target.has_sources:
+        fetch_in_image = [f"{in_image} run {each}" for each in fetch_in_image]
+        fetch = f"{saved} run {fetch}"
+    return Recipe(
+        laptop=[laptop_profile(target)],
+        undo=[f"{saved} undo"],
+        project=[fetch],
+        job=[*machine_profile(target), fetch],
+        image_fetch=[
+            f"escript {IMAGE_SCRIPT}{arguments} --dir {IMAGE_PROFILE}",
+            f". {IMAGE_PROFILE}/env.sh",
+            *fetch_in_image,
+            f"{in_image} logout",
+        ],
+        image_downloads={f"{target.url}/hexhub-setup": IMAGE_SCRIPT},
+        # Without them, a later step would request private names from hex.pm.
+        image_variables={
+            "HEX_HOME": IMAGE_PROFILE,
+            "HEX_CDN": f"{target.url}/repo",
+            "REBAR_GLOBAL_CONFIG_DIR": IMAGE_PROFILE,
+            "REBAR_CACHE_DIR": f"{IMAGE_PROFILE}/cache",
+        },
+    )
+
+
+def laptop_profile(target: Target) -> str:
+    """Return the command that creates a laptop's profile. Without a key, it uses the browser."""
+    key = "" if target.read_key == KEY_PLACEHOLDER else f"HUB_KEY={target.read_key} "
+    # Never --public: a selector sends members to /setup before they have signed in.
+    # The script offers to list the named organizations in rebar.config.
+    named = () if target.other_organizations else target.organizations
+    return " &&\n".join(_run_script(target, _name_organizations(named), key))
+
+
+def machine_profile(target: Target) -> list[str]:
+    """Return the commands that create a profile, and select it for every project."""
+    return [*_run_script(target, _unattended_arguments(target)), f". {_profile(target)}/env.sh"]
+
+
+def saved_script(target: Target) -> str:
+    """Return the command that starts the profile's copy of the script."""
+    return f"escript {_profile(target)}/hexhub-setup"
+
+
+def _profile(target: Target) -> str:
+    return f"~/.hexhub/{setup_script.profile_name(target.url)}"
+
+
+def _run_script(target: Target, arguments: str, variables: str = "") -> list[str]:
+    return [
+        f"curl -fsSO {target.url}/hexhub-setup",
+        f"{variables}escript hexhub-setup{arguments}",
+        "rm hexhub-setup",
+    ]
+
+
+def _unattended_arguments(target: Target) -> str:
+    access = _name_organizations(target.organizations) if target.needs_key else " --public"
+    return f"{access} --machine"
+
+
+def _name_organizations(organizations: Sequence[str]) -> str:
+    is_ambiguous = bool(organizations) and organizations[0] in setup_script.COMMANDS
+    return (" setup" if is_ambiguous else "") + "".join(f" {name}" for name in organizations)
+
+
+def _private_repositories(target: Target) -> Recipe:
+    install = install_builds(target)
+    add = _add_repositories(target, KEY)
     fetch = [*_git_settings(target, "mix.lock"), "mix deps.get"]
     if target.has_sources:
         # The libraries download what the hub lacks, as they would without it.
         *download, run = install_downloads(target)
         fetch += [*download, f"{{ {run} || echo 'The build will download the missing files.'; }}"]
-    with_key = [*public, *private, *authorize]
-    temporary = ['export HEX_HOME="$(mktemp -d)"', *with_key, *fetch, 'rm -r "$HEX_HOME"']
-    key = [f"HUB_KEY={target.read_key}"] if private else []
     return Recipe(
-        laptop=[*key, install_hex, *reset, *public, *private, install_rebar3],
-        undo=undo,
-        job=[install_hex, install_rebar3, *reset, *with_key],
-        # Without the URLs, a later step would request private names from hex.pm.
-        image=[install_hex, install_rebar3, *public],
-        fetch=fetch,
-        image_fetch=temporary if private else fetch,
+        laptop=_add_repositories(target, target.read_key),
+        undo=[f"mix hex.repo remove {name}" for name in _private_names(target)],
+        project=[f"export HUB_KEY={target.read_key}", *fetch],
+        job=[*install, *add, *fetch],
+        image=install,
+        image_fetch=['export HEX_HOME="$(mktemp -d)"', *add, *fetch, 'rm -r "$HEX_HOME"'],
     )
+
+
+def _add_repositories(target: Target, key: str) -> list[str]:
+    vendors = [add_vendor(target, each.name, each.fingerprint, key) for each in target.vendors]
+    return [*(add_organization(target, name, key) for name in target.organizations), *vendors]
 
 
 def _private_names(target: Target) -> list[str]:
@@ -95,23 +163,6 @@ def install_builds(target: Target) -> list[str]:
     """Return the commands that install Hex and rebar3. Elixir before 1.18 reads only HEX_MIRROR."""
     mirror = f"HEX_MIRROR={target.url} " if target.has_upstream else ""
     return [f"{mirror}mix local.{each} --force --if-missing" for each in ("hex", "rebar")]
-
-
-def replace_hexpm(target: Target) -> list[str]:
-    """Return the commands that make Hex use the hub in place of hex.pm.
-
-    Hex sends credentials to the URL of `hexpm`, and to the stored API URL, where it exchanges keys
-    and renews tokens. Both default to hex.pm, so both change before Hex receives a credential.
-    """
-    return [
-        f"mix hex.config api_url {target.url}/api",
-        f"mix hex.repo add hexpm {target.url}/repo --fetch-public-key {target.fingerprint}",
-    ]
-
-
-def authenticate_hexpm(target: Target, key: str) -> list[str]:
-    """Return any command that follows `replace_hexpm`. Hex 2.6 fails if `add` has the key."""
-    return [] if target.anonymous_read else [f"mix hex.repo set hexpm --auth-key {key}"]
 
 
 def add_organization(target: Target, name: str, key: str) -> str:
@@ -134,48 +185,6 @@ def install_downloads(target: Target) -> list[str]:
     return ["script=$(mktemp)", f'curl -fsSo "$script" {url}', 'elixir "$script"']
 
 
-def rebar3(target: Target) -> Recipe:
-    """Return the steps for rebar3, which all write one script in its configuration directory."""
-    create = [f"mkdir -p {REBAR3_DIRECTORY}", f"touch {REBAR3_DIRECTORY}/rebar.config"]
-    from_environment = _rebar3_script(target, 'list_to_binary(os:getenv("HUB_KEY", ""))')
-    credentials = f"{REBAR3_DIRECTORY}/hex.config"
-    # The hub would receive hex.pm's credentials, and an older key would override the setup's.
-    names = _private_names(target)
-    entries = "|".join([REBAR3_SIGN_IN, *(f'"{name}"' for name in names)])
-    checks = [
-        _refuse_if(
-            f"grep -qsE '{entries}' {credentials}",
-            f"Remove the entries for {', '.join([*names, PUBLIC])} and OAuth from {credentials}, "
-            "or delete the file, and run this again. They override this setup.",
-        ),
-        _refuse_if(
-            f"test -e {REBAR3_SCRIPT} && ! grep -q '^{REBAR3_MARKER}' {REBAR3_SCRIPT}",
-            f"Rename your {REBAR3_SCRIPT}, run this again, and merge the two.",
-        ),
-    ]
-    signed_out = _refuse_if(
-        f"grep -qsE '{REBAR3_SIGN_IN}' {credentials}",
-        f"Remove the entries for hexpm and OAuth from {credentials}, or delete the file, "
-        "and run this again. hex.pm would receive them.",
-    )
-    fetch = [*_git_settings(target, "rebar.lock"), "rebar3 get-deps"]
-    return Recipe(
-        laptop=[*checks, "umask 077", *create, _rebar3_script(target, f'<<"{target.read_key}">>')],
-        undo=[f"grep -q '^{REBAR3_MARKER}' {REBAR3_SCRIPT}", signed_out, f"rm {REBAR3_SCRIPT}"],
-        job=[*checks, *create, from_environment],
-        image=[*checks, *create, from_environment],
-        fetch=fetch,
-        image_fetch=fetch,
-    )
-
-
-def _rebar3_script(target: Target, key: str) -> str:
-    """Return the command that writes rebar3's global script, with the Erlang expression `key`."""
-    lines = [REBAR3_MARKER, *rebar3_script.render(target, key)]
-    quoted = "".join(f" \\\n  '{line}'" for line in lines)
-    return f"printf '%s\\n' > {REBAR3_SCRIPT}{quoted}"
-
-
 def gleam(target: Target) -> Recipe:
     """Return the steps for Gleam, which can fetch only Git dependencies from the hub."""
     laptop, undo, job = [], [], []
@@ -189,7 +198,10 @@ def gleam(target: Target) -> Recipe:
         undo.append(f"rm {GLEAM_KEY_FILE}")
         job = [_git_credentials(target, "--global", "$HUB_KEY")]
     fetch = [*_git_settings(target, "manifest.toml"), "gleam deps download"]
-    return Recipe(laptop, undo, job, image=job, fetch=fetch, image_fetch=fetch)
+    key = [] if target.anonymous_mirror else [f"export HUB_KEY={target.read_key}"]
+    return Recipe(
+        laptop, undo, project=[*key, *fetch], job=[*job, *fetch], image=job, image_fetch=fetch
+    )
 
 
 def _git_settings(target: Target, lock: str) -> list[str]:
@@ -210,7 +222,3 @@ def _git_credentials(target: Target, file: str, key: str) -> str:
     """A helper rather than a header, which Git would also send to the target of a redirect."""
     helper = f"!f() {{ echo username={git_names.NETRC_LOGIN}; echo password={key}; }}; f"
     return f"git config {file} credential.{target.url}.helper '{helper}'"
-
-
-def _refuse_if(condition: str, message: str) -> str:
-    return f"if {condition}; then \\\n  echo '{message}'; exit 1; fi"

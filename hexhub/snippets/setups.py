@@ -27,10 +27,7 @@ def undo(tool: str, target: Target) -> str:
 
 def project(tool: str, target: Target) -> str:
     """The commands that fetch a project's dependencies after `laptop`, with allowed sources."""
-    has_private_nifs = tool == "mix" and bool(target.organizations or target.vendors)
-    needs_key = has_private_nifs or not target.anonymous_mirror
-    key = [f"export HUB_KEY={target.read_key}"] if needs_key else []
-    return subshell([*key, *TOOLS[tool](target).fetch])
+    return subshell(TOOLS[tool](target).project)
 
 
 def docker(tool: str, target: Target) -> str:
@@ -40,8 +37,12 @@ def docker(tool: str, target: Target) -> str:
     if target.needs_key:
         fetch.insert(0, 'export HUB_KEY="$(cat /run/secrets/hub_key)"')
         mount = "--mount=type=secret,id=hub_key \\\n    "
-    prepare = f"RUN {_chain(recipe.image)}\n" if recipe.image else ""
-    return f"{prepare}RUN {mount}{_chain(fetch)}"
+    lines = [f"ADD --chmod=644 {url} {path}" for url, path in recipe.image_downloads.items()]
+    if variables := [f"{name}={value}" for name, value in recipe.image_variables.items()]:
+        lines.append("ENV " + " \\\n    ".join(variables))
+    if recipe.image:
+        lines.append(f"RUN {_chain(recipe.image)}")
+    return "\n".join([*lines, f"RUN {mount}{_chain(fetch)}"])
 
 
 def ci(tool: str, target: Target) -> str:
@@ -51,13 +52,12 @@ def ci(tool: str, target: Target) -> str:
 
 def job_steps(tool: str, target: Target) -> list[str]:
     """The same commands for a workflow whose shell already stops at the first failure."""
-    recipe = TOOLS[tool](target)
-    return [*recipe.job, *recipe.fetch]
+    return list(TOOLS[tool](target).job)
 
 
 def subshell(steps: Sequence[str]) -> str:
     """Stop at the first failure, without closing the user's terminal or changing its variables."""
-    return "\n".join(["(", "set -e", *steps, ")"]) if steps else ""
+    return "\n".join(["(", "set -e", *steps, ")"] if len(steps) > 1 else steps)
 
 
 def _chain(steps: Sequence[str]) -> str:

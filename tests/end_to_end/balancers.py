@@ -37,10 +37,14 @@ class Balancer:
 
 
 @contextmanager
-def in_front_of(program: str, nodes: Sequence[RunningNode], folder: Path) -> Iterator[Balancer]:
+def in_front_of(
+    program: str, nodes: Sequence[RunningNode], folder: Path, port: int = 0
+) -> Iterator[Balancer]:
     """A running `nginx`, `haproxy` or `caddy` on the loopback."""
     given = [word for node in nodes for word in ("--node", f"127.0.0.1:{node.port}")]
-    with running(program, nodes[0].command("gen-config", program, *given), folder) as balancer:
+    with running(
+        program, nodes[0].command("gen-config", program, *given), folder, port
+    ) as balancer:
         yield balancer
 
 

@@ -21,14 +21,17 @@ def require_rebar3() -> None:
 
 
 def path_with(version: str) -> str:
-    """Return a PATH with the `oldest` rebar3, which is the system's, or the `current` one."""
+    """Return a PATH with the `oldest` rebar3, which is the system's, or the `current` one.
+
+    `escript` is that of the same Erlang.
+    """
     if version == "oldest":
         require_rebar3()
         return os.environ["PATH"]
     folder = Path(os.environ.get("CURRENT_REBAR3_HOME", os.devnull)) / "bin"
     if not (folder / "rebar3").exists():
         not_installed("the current rebar3")
-    return f"{folder}:{os.environ['PATH']}"
+    return f"{folder}:{folder.parents[1] / 'erlang-current/bin'}:{os.environ['PATH']}"
 
 
 @dataclass(frozen=True)

@@ -39,9 +39,9 @@ from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.polling import until
 from tests.support.processes import Started
 
-LAPTOP, BY_HAND = "mix, Laptop: Run once", "mix, Laptop, Publish"
+LAPTOP, BY_HAND = "mix, Laptop: Run once", "mix, Laptop, Publish a package: Publish"
 WORKLOAD = "mix, CI, GitHub.*workload identity"
-TESTED_ELSEWHERE = "mix, Laptop, Undo|One private repository|Transparent mirror|Renovate"
+TESTED_ELSEWHERE = "One private repository|Transparent mirror|Renovate"
 """By test_complete_setup.py and test_developer_guide.py, or only for the public repository."""
 
 
@@ -181,8 +181,8 @@ class Lab:
         return machine.run(re.sub(r"\bKEY\b", key or self.key, script))
 
     def sign_in(self, machine, script):
-        """Run a snippet that ends with `mix hex.user auth`, and respond as the developer."""
-        if self.client.version < (2, 4):
+        """Run a snippet that signs in, and respond as the developer."""
+        if "hex.user auth" in script and self.client.version < (2, 4):
             machine.run(f"{script} <<< $'mara\\n{PASSWORD}\\nlocal\\nlocal'")
             return
         with Started(
@@ -214,9 +214,9 @@ class Build:
     def fetch(self, lab):
         """Fetch with empty caches, because Hex hides errors behind cached entries."""
         home, project = self.machine.home, self.machine.directory
-        for cache in (project / "deps", home / ".hex/packages"):
+        for cache in (project / "deps", *home.rglob("packages")):
             shutil.rmtree(cache, ignore_errors=True)
-        for registry in home.glob(".hex/cache.*"):
+        for registry in home.rglob("cache.*"):
             registry.unlink()
         printed = lab.run(self.machine, self.script)
         assert {each.name for each in (project / "deps").iterdir()} == self.packages, printed
@@ -258,7 +258,7 @@ def docker_script(lab, machine, text):
     secret = lab.folder / f"{machine.home.parent.name}.secret"
     secret.write_text(lab.key)
     steps = " && ".join(f"({step})" for step in setup_page.docker_steps(text, secret))
-    return f"{steps} && ! grep -rE '{lab.key}|access_token' ~"
+    return f"{steps} && ! grep -rE '{lab.key}|access_token =>( <<|$)' ~"
 
 
 def job_script(lab, machine, text):
@@ -277,14 +277,17 @@ def fetching_setups(lab):
 
         return configure
 
-    def developer(name, repository, label, dependency, packages):
+    def developer(name, repository, dependency, packages, *, hex_sign_in=False):
         def configure():
-            machine, text = lab.machine(name, dependency), lab.step(repository, label)
-            signs_in = "hex.user auth" in text
-            if signs_in:
-                lab.run(machine, lab.step(repository, LAPTOP))
-            (lab.sign_in if signs_in else lab.run)(machine, text)
-            return Build(machine, "mix deps.get", packages, uses_key=not signs_in)
+            machine = lab.machine(name, dependency)
+            text = setup_page.with_options(lab.step(repository, LAPTOP), "--yes --no-install")
+            if repository == "hexpm":
+                machine.run(setup_page.with_options(text, "--public"))
+            else:
+                lab.sign_in(machine, text)
+            if hex_sign_in:  # as the manual describes it for publishing
+                lab.sign_in(machine, "mix hex.config api_key --delete && mix hex.user auth")
+            return Build(machine, "mix deps.get", packages, uses_key=not hex_sign_in)
 
         return configure
 
@@ -299,14 +302,14 @@ def fetching_setups(lab):
         package, packages = examples[repository]
         dependency = lab.step(repository, "mix, Laptop, Add a dep").replace("my_package", package)
         project = dependency, packages
-        yield developer(f"{repository}-mix", repository, LAPTOP, *project)
+        yield developer(f"{repository}-mix", repository, *project)
         labels = [f"mix, CI, {each}.*: Run the tests" for each in ("GitHub", "GitLab")]
         for number, label in enumerate(distinct_workflows(lab, repository, labels)):
             yield ci(f"{repository}-workflow{number}", repository, label, *project, workflow_script)
         if repository == "acme":
             dependency = lab.step("acme", "organization: Keep").replace("my_package", "ledger")
             project = dependency, {"ledger", "vault", "soil"}
-            yield developer("sign-in", "acme", "organization: Sign in", *project)
+            yield developer("sign-in", "acme", *project, hex_sign_in=True)
         yield ci(f"{repository}-ci", repository, "mix, CI: Run", *project, job_script)
         yield ci(f"{repository}-docker", repository, "mix, Docker:", *project, docker_script)
     if not lab.closed:

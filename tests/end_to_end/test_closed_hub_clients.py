@@ -53,7 +53,8 @@ def shown(name, target):
 
 def test_a_key_stored_by_an_old_hex_works_after_an_upgrade(target, machine):
     developer = machine("oldest", PUBLIC)
-    developer.run(shown("mix-laptop", target))
+    developer.run(setup_page.with_options(shown("mix-laptop", target), "--yes"))
+    developer.run("mix hex.repo add other https://other.example.com")  # rewrites every entry
 
     developer.environment |= hex_clients.require("current").environment
     developer.run("mix deps.get")
@@ -62,12 +63,10 @@ def test_a_key_stored_by_an_old_hex_works_after_an_upgrade(target, machine):
 def test_later_docker_steps_request_private_packages_only_from_the_hub(target, machine, tmp_path):
     image = machine("current", PUBLIC, PRIVATE)
     (tmp_path / "secret").write_text(target.read_key)
-    steps = setup_page.docker_steps(shown("mix-docker", target), tmp_path / "secret")
-    for step in (*steps, f"! grep -rE '{target.read_key}|access_token' ~"):
+    later = "\nRUN mix compile\nRUN mix deps.get || true"
+    for step in setup_page.docker_steps(shown("mix-docker", target) + later, tmp_path / "secret"):
         image.run(step)
-
-    image.run("mix compile")
-    image.try_run("mix deps.get")
+        image.run(f"! grep -rE '{target.read_key}|access_token =>( <<|$)' ~")
 
 
 def test_a_trusted_job_fetches_organization_dependencies_with_its_key(hub, target, machine):

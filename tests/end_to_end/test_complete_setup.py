@@ -1,9 +1,9 @@
 """The blocks that /setup serves send a whole build through the hub.
 
-Each runs unchanged in an empty home directory, without Hex. A proxy refuses every other host.
+Each runs in an empty home directory, without Hex. A proxy refuses every other host.
+test_setup_isolation.py has a home directory that is in use.
 """
 
-import os
 import re
 import shutil
 from contextlib import ExitStack, contextmanager
@@ -95,7 +95,9 @@ class Lab:
         self.key = self.block("New API key")
 
     def block(self, label):
-        return setup_page.block(self.page, label)
+        """The displayed commands, for a user who accepts the offered lines."""
+        text = setup_page.block(self.page, label)
+        return f"(\n{text}\n) <<< y" if "Laptop: Run once" in label else text
 
     def doctor(self):
         """The command that runs the diagnostic script."""
@@ -143,12 +145,12 @@ def fetched(machine, tool):
 
 
 def clear_caches(machine):
-    machine.run("rm -rf deps _build *.lock ~/.hex/packages ~/.hex/cache.* ~/.cache/rebar3")
+    machine.run("rm -rf deps _build *.lock ~/.hexhub/*/packages ~/.hexhub/*/cache*")
 
 
 def files_with_credentials(lab, machine):
     files = (file for file in machine.home.parent.rglob("*") if file.is_file())
-    pattern = re.compile(f"{lab.key}|access_token".encode())
+    pattern = re.compile(rf"{lab.key}|access_token =>\s*<<".encode())
     return [file for file in files if file.suffix != ".beam" and pattern.search(file.read_bytes())]
 
 
@@ -164,14 +166,14 @@ def test_a_laptop_builds_with_mix_and_rebar3(tmp_path, version, anonymous_read):
     with running_lab(tmp_path, version, anonymous_read) as lab:
         lab.open_page()
         laptop = lab.machine("laptop")
-        setups = [lab.block(f"{tool}, Laptop: Run once") for tool in tools]
+        (setup,) = {lab.block(f"{tool}, Laptop: Run once") for tool in tools}
 
-        laptop.run("\n".join([*setups, *map(BUILD.get, tools)]))
+        laptop.run("\n".join([setup, *map(BUILD.get, tools)]))
 
         assert [fetched(laptop, tool) for tool in tools] == [ORIGINS, ORIGINS]
         assert list(laptop.home.glob(".mix/archives/hex-9.9.9*"))
         assert list(laptop.home.glob(".mix/**/rebar3"))
-        assert "ok    rebar3's key for zeta can fetch" in laptop.run(lab.doctor())
+        assert "The profile can fetch" in laptop.run(lab.doctor())
 
         # Later commands run in a new shell.
         clear_caches(laptop)
@@ -183,16 +185,10 @@ def test_a_laptop_builds_with_mix_and_rebar3(tmp_path, version, anonymous_read):
             assert "_blocked" in refused.text
             assert "blocked" not in fetched(laptop, tool)
 
-        sign_in = laptop.home / ".config/rebar3/hex.config"
-        sign_in.write_text('#{<<"$oauth">> => #{access_token => <<"for the hub">>}}.\n')
-        assert "hex.pm would receive" in laptop.try_run(lab.block("rebar3, Laptop, Undo")).text
-        assert (laptop.home / ".config/rebar3/rebar.config.script").exists()
-        sign_in.unlink()
         laptop.run(f"mix hex.config api_key {lab.key}")
-        laptop.run("\n".join(lab.block(f"{tool}, Laptop, Undo") for tool in tools))
+        laptop.run(lab.block(f"{tools[0]}, Laptop, Undo"))
         assert files_with_credentials(lab, laptop) == []
-        assert lab.node.url not in laptop.run("mix hex.repo list; mix hex.config")
-        assert not (laptop.home / ".config/rebar3/rebar.config.script").exists()
+        assert lab.node.url not in laptop.run("cd && mix hex.repo list && mix hex.config")
 
 
 @pytest.mark.parametrize("version", ["oldest", "current"])
@@ -200,63 +196,60 @@ def test_a_laptop_that_was_configured_before(tmp_path, version):
     with running_lab(tmp_path, version, "false") as lab:
         lab.open_page()
         laptop, url = lab.machine("laptop"), lab.node.url
-        mix, erlang = (lab.block(f"{tool}, Laptop: Run once") for tool in BUILD)
-        configuration = laptop.home / ".config/rebar3"
-        configuration.mkdir(parents=True)
-
-        # rebar3's files belong to the user, so the setup stops instead of changing them.
-        for name, text, advice in (
-            ("rebar.config.script", "CONFIG.\n", "Rename your"),
-            ("hex.config", '#{<<"hexpm">> => #{repo_key => <<"for hex.pm">>}}.\n', "Remove the"),
-            ("hex.config", '#{<<"zeta">> => #{repo_key => <<"from 0.4.0">>}}.\n', "Remove the"),
-        ):
-            (configuration / name).write_text(text)
-            in_image, _ = setup_page.docker_steps(lab.block("rebar3, Docker"), os.devnull)
-            for setup in (erlang, lab.block("rebar3, CI: Run"), in_image):
-                refused = laptop.try_run(setup)
-                assert (refused.code, advice in refused.text) == (1, True)
-            assert [file.read_text() for file in configuration.iterdir()] == [text]
-            (configuration / name).unlink()
-
-        # A transparent mirror, a hex.pm organization, and a project that lists a repository itself.
-        laptop.run(f"{mix}\nmix hex.config mirror_url {url}")
-        laptop.run("mix hex.config trusted_mirror_url https://mirror.example.com")
-        assert "BAD   Hex sends the hub's credentials" in laptop.try_run(lab.doctor()).text
-        laptop.run("mix hex.config api_key 'for hex.pm'")
-        entry = '\'$repos\',#{<<"hexpm:old">> => #{auth_key => <<"for hex.pm">>},'
-        stored = laptop.home / ".hex/hex.config"
-        stored.write_text(re.sub(r"'\$repos',\s*#\{", lambda _: entry, stored.read_text()))
-        (configuration / "rebar.config").write_text("{hex, [{doc, edoc}]}.\n")
+        # Mirrors, a key from 0.4.0, an own script, and a project that lists a repository itself.
+        personal = {
+            ".config/rebar3/rebar.config": "{hex, [{doc, edoc}]}.\n",
+            ".config/rebar3/rebar.config.script": "CONFIG.\n",
+            ".config/rebar3/hex.config": '#{<<"acme">> => #{repo_key => <<"from 0.4.0">>}}.\n',
+            ".hex/hex.config": f'{{mirror_url, <<"{url}">>}}.\n{{api_url, <<"{url}/api">>}}.\n'
+            '{trusted_mirror_url, <<"https://mirror.example.com">>}.\n',
+        }
+        for name, text in personal.items():
+            (laptop.home / name).parent.mkdir(parents=True, exist_ok=True)
+            (laptop.home / name).write_text(text)
         own = rebar3.Repository("acme", f"{url}/repos/acme", lab.node.public_key()).term()
         replace_in(laptop.directory / "rebar.config", '#{name => <<"hexpm:acme">>}', own)
-        assert "for hex.pm" in stored.read_text()
-        exported = f"export HEX_CDN={url} HEX_MIRROR={url}"
+        laptop.environment |= {"HEX_CDN": url, "HEX_MIRROR": url}
+        diagnosis = laptop.try_run(f"MIX_HOME={lab.hex.home} {lab.doctor()}").text
+        assert "BAD   Hex sends the hub's credentials" in diagnosis
+        assert "BAD   HEX_MIRROR is set" in diagnosis
+        build = "\n".join([lab.block("mix, Laptop: Run once"), *BUILD.values()])
 
-        laptop.run("\n".join([mix, erlang, BUILD["mix"], exported, BUILD["rebar3"]]))
+        laptop.run(build)
 
         assert [fetched(laptop, tool) for tool in BUILD] == [ORIGINS, ORIGINS]
-        assert "for hex.pm" not in stored.read_text()
-        diagnosis = laptop.try_run(f"{exported}\n{lab.doctor()}")
-        assert (diagnosis.code, "BAD   HEX_MIRROR is set" in diagnosis.text) == (1, True)
+        assert {name: (laptop.home / name).read_text() for name in personal} == personal
 
         # After a rotation, every registry has a signature that the machine does not trust.
         rotate(lab.node)
         clear_caches(laptop)
         assert "Could not verify" in laptop.try_run(BUILD["mix"]).text
-        assert laptop.try_run(f"{exported}\n{BUILD['rebar3']}").code != 0
+        assert laptop.try_run(BUILD["rebar3"]).code != 0
         assert {*fetched(laptop, "mix"), *fetched(laptop, "rebar3")} <= {"pro"}
-        diagnosis = laptop.try_run(lab.doctor())
-        assert "BAD   rebar3 has a different public key" in diagnosis.text
+        assert "signing key differs" in laptop.try_run(lab.doctor()).text
 
         renewed = rebar3.Repository("acme", f"{url}/repos/acme", lab.node.public_key()).term()
         replace_in(laptop.directory / "rebar.config", own, renewed)
-        lab.open_page()
-        setups = [lab.block(f"{tool}, Laptop: Run once") for tool in BUILD]
-        laptop.run("\n".join([*setups, *BUILD.values()]))
+        assert "signing key has changed" in laptop.run(build.replace(f"HUB_KEY={lab.key} ", ""))
         assert [fetched(laptop, tool) for tool in BUILD] == [ORIGINS, ORIGINS]
 
-        replace_in(configuration / "rebar.config.script", lab.key, "revoked")
-        assert "BAD   rebar3's key for acme cannot fetch" in laptop.try_run(lab.doctor()).text
+        replace_in(next(laptop.home.glob(".hexhub/*/profile.config")), lab.key, "revoked")
+        diagnosis = laptop.try_run(lab.doctor())
+        assert (diagnosis.code, "rejected the API key" in diagnosis.text) == (1, True)
+
+
+def test_a_machine_with_only_erlang_receives_rebar3(tmp_path):
+    with running_lab(tmp_path, "oldest", "false") as lab:
+        lab.open_page()
+        job = lab.machine("job")
+        (tmp_path / "bin").mkdir()
+        for name in ("bash", "basename", "curl", "dirname", "erl", "escript", "mv", "rm", "sed"):
+            (tmp_path / "bin" / name).symlink_to(shutil.which(name))
+        job.environment |= {"PATH": str(tmp_path / "bin"), "HUB_KEY": lab.key}
+
+        job.run(lab.block("rebar3, CI: Run"))
+
+        assert fetched(job, "rebar3") == ORIGINS
 
 
 @pytest.mark.parametrize("version", ["oldest", "current"])
@@ -324,12 +317,12 @@ def checkout(lab, name):
     return machine
 
 
-def assert_builds(machine, tool):
+def assert_builds(machine, tool, prefix):
     """Compile without the key, in a new shell."""
     if tool == "Gleam":
         machine.run("gleam check && test -d build/packages/glee -a -d build/packages/my_package")
     else:
-        machine.run(f"{tool} compile")
+        machine.run(f"{prefix} && {tool} compile")
         assert fetched(machine, tool) == ORIGINS
 
 
@@ -339,11 +332,12 @@ def test_a_docker_build_fetches_everything_and_stores_no_key(with_sources, tool)
     image, secret = checkout(lab, f"docker-{tool}"), lab.folder / "hub_key"
     secret.write_text(lab.key)
 
-    for step in setup_page.docker_steps(lab.block(f"{tool}, Docker"), secret):
+    *steps, variables = setup_page.docker_steps(lab.block(f"{tool}, Docker") + "\nRUN true", secret)
+    for step in steps:
         image.run(f"exec sh -c \"$(cat <<'STEP'\n{step}\nSTEP\n)\"")
         assert files_with_credentials(lab, image) == []
 
-    assert_builds(image, tool)
+    assert_builds(image, tool, variables)
 
 
 @pytest.mark.parametrize("tool", ["mix", "rebar3", "Gleam"])
@@ -361,9 +355,9 @@ def test_a_ci_job_fetches_everything(with_sources, tool):
 
     job.run(f"export HUB_KEY={lab.key}\n{lab.block(f'{tool}, CI: Run at the start')}")
 
-    assert_builds(job, tool)
+    assert_builds(job, tool, ". ~/.hexhub/*/env.sh")
     if tool == "mix":
-        assert "for hex.pm" not in (job.home / ".hex/hex.config").read_text()
+        assert "for hex.pm" not in next(job.home.glob(".hexhub/*/hex.config")).read_text()
 
 
 def test_allowed_sources_leave_the_git_configuration_unchanged(with_sources):

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.snippets import Target, recipes, render
+from hexhub.snippets import Target, render
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import mix_home
 from tests.ports import free_ports
@@ -153,7 +153,10 @@ def test_client_script_accepts_every_documented_setup(node: RunningNode, tmp_pat
     """The partial setups, with real mix. test_complete_setup.py covers the complete one."""
     target = Target("HUB", "acme")
     shown = re.findall(r"(?m)^mix hex\.repo add .*", (ROOT / "README.md").read_text())
-    shown += [render("mix-repository", target), "\n".join(recipes.replace_hexpm(target))]
+    shown += [
+        render("mix-repository", target),
+        "mix hex.config api_url HUB/api\nmix hex.repo add hexpm HUB/repo --fetch-public-key FINGERPRINT",
+    ]
     node.create_user("nora")
     node.create_organization("acme", "nora")
     key = node.create_key("nora", "repositories")

@@ -17,6 +17,7 @@ from tests.end_to_end.test_mirror import mirroring
 from tests.support.node import RunningNode
 from tests.support.origins import Origin
 from tests.support.packages import mix_project, tarball
+from tests.support.setup_page import without_installation
 from tests.support.source_registry import PEM, Registry
 
 pytestmark = pytest.mark.mix
@@ -100,8 +101,11 @@ class World:
             f"mix hex.repo add acme {self.node.url}/repos/acme --auth-key {self.key}"
             f" --fetch-public-key {self.node.fingerprint()}"
         )
-        steps += ["mix deps.unlock --all"] * update
         target = Target(url, "acme", read_key=self.key, has_sources=with_hub)
+        if with_hub:
+            setup = without_installation(render("profile-machine", target))
+            steps = [f"export HUB_KEY={self.key}", setup, "unset HUB_KEY"]
+        steps += ["mix deps.unlock --all"] * update
         steps += [render("mix-project", target) if with_hub else "mix deps.get", "mix compile"]
         environment = hex_clients.require(self.version).environment
         Mix(project.parent / "home", environment).shell(project, "\n".join(steps))

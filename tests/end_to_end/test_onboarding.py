@@ -19,7 +19,7 @@ from tests.programs import require
 from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD
 from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
-from tests.support.setup_page import block, without_installation
+from tests.support.setup_page import block, with_options, without_installation
 
 
 def copy(page, label):
@@ -113,7 +113,7 @@ def test_rebar3_fetches_two_private_libraries_with_no_key_in_the_project(
     plugin.must_publish("outer", outer, "acme")
     project = write_files(tmp_path / "shop", sources("shop", "outer"))
     developer = machine(project)
-    developer.run(setup)
+    developer.run(with_options(setup, "--yes --no-install"))
 
     developer.run("rebar3 compile")
 

@@ -10,6 +10,7 @@ from tests.support.packages import rebar3_project, tarball
 from tests.support.source_registry import Registry
 
 SETUP = "rebar3, Laptop: Run once"
+SAVED = "escript ~/.hexhub/*/hexhub-setup"
 PLUGIN = b"""-module(probe).
 -export([init/1]).
 init(State) ->
@@ -40,8 +41,12 @@ def lab(request, tmp_path_factory):
 @pytest.fixture
 def laptop(lab, request):
     machine = lab.machine(request.node.originalname)
-    machine.run(lab.block(SETUP))
+    machine.run("mkdir -p ~/.config/rebar3\n" + setup_page.without_installation(lab.block(SETUP)))
     return machine
+
+
+def profile_config(laptop):
+    return next(laptop.home.glob(".hexhub/*/.config/rebar3/rebar.config"))
 
 
 def fetch(laptop, config):
@@ -54,7 +59,7 @@ def fetch(laptop, config):
 def test_a_global_plugin_comes_from_the_hub_and_finds_one_publishing_target(lab, laptop):
     for cdn in ("", '{rebar_packages_cdn, "https://repo.hex.pm"}.\n'):
         (laptop.home / ".config/rebar3/rebar.config").write_text("{plugins, [probe]}.\n" + cdn)
-        laptop.run("rm -rf ~/.cache/rebar3")
+        laptop.run("rm -rf ~/.hexhub/*/cache")
 
         output, _ = fetch(laptop, selector("acme"))
 
@@ -71,14 +76,17 @@ def test_a_project_uses_only_the_organizations_that_it_lists(laptop):
 
     output, installed = fetch(laptop, "{deps, [erl_core]}.\n")
     assert (output.code, installed) == (1, {})
-    assert "rebar.config lists no organization" in output.stderr
+    assert "rebar.config lists no organization" in laptop.try_run(f"{SAVED} status").stderr
     assert fetch(laptop, "{deps, [erl_mirrored]}.\n")[1] == {"mirrored": "upstream"}
 
 
-def test_the_only_organization_is_the_default_unless_a_project_lists_another(lab, laptop):
+def test_the_only_organization_of_a_machine_is_the_default_unless_a_project_lists_another(
+    lab, laptop
+):
     page = lab.browser.get("/setup?repository=zeta").body.decode()
     key = lab.node.create_key("mara", "repository:zeta", name="zeta")
-    laptop.run(setup_page.block(page, SETUP).replace('"KEY"', f'"{key}"'))
+    job = setup_page.without_installation(setup_page.block(page, "rebar3, CI: Run"))
+    laptop.run(f"export HUB_KEY={key}; rm rebar.config\n{job}")
 
     assert fetch(laptop, "{deps, [erl_core, erl_pro]}.\n")[1] == {"core": "zeta", "pro": "oban"}
     output, installed = fetch(laptop, "{deps, [erl_core]}.\n" + selector("acme"))
@@ -86,7 +94,7 @@ def test_the_only_organization_is_the_default_unless_a_project_lists_another(lab
 
 
 def test_globally_listed_organizations_follow_those_of_the_project(laptop):
-    (laptop.home / ".config/rebar3/rebar.config").write_text(selector("acme"))
+    profile_config(laptop).write_text(selector("acme"))
     _, installed = fetch(laptop, "{deps, [erl_core, erl_forked]}.\n" + selector("zeta"))
     assert installed == {"core": "zeta", "forked": "acme"}
 
@@ -112,7 +120,7 @@ def test_an_organization_on_another_server_receives_no_key(lab, laptop):
                 r'hexpm:(\w+)">>', rf'\g<0>, repo_url => <<"{url}/\1">>', selector(*names)
             )
 
-        (laptop.home / ".config/rebar3/rebar.config").write_text(entries("global"))
+        profile_config(laptop).write_text(entries("global"))
         output, _ = fetch(laptop, "{deps, [missing]}.\n" + entries("zeta", "other"))
 
     assert "Package not found in any repo" in output.text
@@ -123,5 +131,5 @@ def test_an_organization_on_another_server_receives_no_key(lab, laptop):
 
 def test_the_diagnostic_script_reports_a_setup_that_omits_global_plugins(lab, laptop):
     script = laptop.home / ".config/rebar3/rebar.config.script"
-    script.write_text(re.sub(r".*rebar_packages_cdn.*\n", "", script.read_text()))
+    script.write_text(f'%% HexHub setup\nos:putenv("HEX_CDN", "{lab.node.url}/repo"), CONFIG.\n')
     assert "BAD   rebar3 has the setup of HexHub 0.5.0" in laptop.try_run(lab.doctor()).text

@@ -76,7 +76,8 @@ class Reader:
 
     def paste(self, machine: Machine, *lines: str) -> None:
         """Run lines with the key in place of KEY, one shell for all; nobody else may be asked."""
-        script = re.sub(r"\bKEY\b", self.key, setup_page.without_installation("\n".join(lines)))
+        script = setup_page.with_options(setup_page.without_installation("\n".join(lines)), "--yes")
+        script = re.sub(r"\bKEY\b", self.key, script)
         self.outside.requests.clear()
         machine.run(script)
         assert self.outside.requests == []
@@ -206,6 +207,9 @@ def test_rebar3_does_not_look_up_a_private_name_on_hexpm(reader: Reader) -> None
         (project / path).parent.mkdir(parents=True, exist_ok=True)
         (project / path).write_bytes(content)
     (project / "rebar.config").write_text("{deps, [ledger]}.\n")
-    setup = reader.block("/setup", "rebar3, Laptop: Run once").replace('"KEY"', '"rejected"')
+    setup = reader.block("/setup", "rebar3, Laptop: Run once")
 
-    reader.paste(reader.machine("rebar-private", project), setup, "! rebar3 get-deps")
+    machine = reader.machine("rebar-private", project, HUB_KEY=reader.key)
+    reject = "sed -i s/KEY/rejected/ ~/.hexhub/*/profile.config"
+
+    reader.paste(machine, setup, reject, "! rebar3 get-deps")

@@ -13,6 +13,7 @@ from tests.end_to_end.mix import mix_home, write_project
 from tests.programs import require
 from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball
+from tests.support.setup_page import without_installation
 
 pytestmark = pytest.mark.mix
 
@@ -59,8 +60,7 @@ def test_a_package_with_a_private_dependency_is_published_with_its_docs(
             render("github-trusted", Target(node.url, "acme", node.fingerprint()))
         )
         *_, step = workflow["jobs"]["publish"]["steps"]
-        lines = [line for line in step["run"].splitlines() if "mix local." not in line]
-        Machine(tmp_path / "home", project, variables).run("\n".join(lines))
+        Machine(tmp_path / "home", project, variables).run(without_installation(step["run"]))
 
     release = node.request("GET", "/api/repos/acme/packages/core/releases/1.0.0", key=mara).json()
     assert release["has_docs"]

@@ -9,9 +9,11 @@ from hexhub.snippets import Target, render
 from tests.end_to_end import balancers, hex_clients
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.test_mirror import mirroring
+from tests.ports import free_port
 from tests.support import members
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
+from tests.support.setup_page import without_installation
 from tests.support.source_registry import PEM, Registry
 
 pytestmark = pytest.mark.mix
@@ -49,16 +51,14 @@ def prepare(node):
     return node.operator("POST", "/keys", name="ci", org="acme", permissions=permissions)["secret"]
 
 
-def install(folder, project, client, url, node, key, vendor):
+def install(folder, project, client, url, key, vendor):
     """Follow the manual on a new machine. The lock file must stay as it is."""
     mix, lock = Mix(folder, hex_clients.require(client).environment), project / "mix.lock"
-    before, hub = lock.read_bytes(), node.fingerprint()
+    before = lock.read_bytes()
     commands = [
+        f"export HUB_KEY={key}",
+        without_installation(render("profile-machine", Target(url, "acme"))),
         render("mix-upstream", Target(url, "oban", vendor.fingerprint, read_key=key)),
-        render("organization-fetch", Target(url, "acme", hub, read_key=key)).removesuffix(
-            " &&\nmix deps.get"
-        ),
-        f"mix hex.organization auth globex --key {key}",
         "rm -rf deps",
         "mix deps.get --check-locked",
     ]
@@ -88,7 +88,9 @@ def test_original_lock_file_installs_with_the_vendor_up_down_and_behind_an_air_g
         )
         settings = mirroring(hexpm_url, tmp_path / "hexpm.pem")
         (tmp_path / "cluster").mkdir()
-        cluster = members.start(tmp_path / "cluster", 3, **settings)
+        port = free_port()
+        hub = f"http://127.0.0.1:{port}"
+        cluster = members.start(tmp_path / "cluster", 3, HEXHUB_URL=hub, **settings)
         stack.callback(cluster.stop)
         cluster.wait_until_healthy()
         first = cluster.nodes[0]
@@ -99,18 +101,15 @@ def test_original_lock_file_installs_with_the_vendor_up_down_and_behind_an_air_g
             *oban, "--fingerprint", vendor.fingerprint, "--key-file", "-", stdin="license"
         )
         first.command(*globex, "--fingerprint", hexpm.fingerprint)
-        balancer = stack.enter_context(
-            balancers.in_front_of("haproxy", cluster.nodes, tmp_path / "lb")
-        )
-        hub = f"http://127.0.0.1:{balancer.port}"
-        install(tmp_path / "online", project, "current", hub, first, key, vendor)
+        stack.enter_context(balancers.in_front_of("haproxy", cluster.nodes, tmp_path / "lb", port))
+        install(tmp_path / "online", project, "current", hub, key, vendor)
         assert hexpm.count("oban_pro") == hexpm.requests["/packages/billing"] == 0
 
         export = str(tmp_path / "mirror.tar")
         first.command("mirror", "add", "--lock", str(project / "mix.lock"))
         first.command("mirror", "export", export, "--upstream", "oban", "--upstream", "globex")
         origins.close()
-        install(tmp_path / "outage", project, "oldest", hub, first, key, vendor)
+        install(tmp_path / "outage", project, "oldest", hub, key, vendor)
 
         (tmp_path / "inside").mkdir()
         inside = RunningNode(tmp_path / "inside", settings | {"OFFLINE": "true"})
@@ -119,5 +118,5 @@ def test_original_lock_file_installs_with_the_vendor_up_down_and_behind_an_air_g
         inside.command(*oban, "--public-key", str(tmp_path / "oban.pem"))
         inside.command(*globex, "--public-key", str(tmp_path / "hexpm.pem"))
         inside.command("mirror", "import", export)
-        install(tmp_path / "gap", project, "current", inside.url, inside, key, vendor)
+        install(tmp_path / "gap", project, "current", inside.url, key, vendor)
         assert not any("Traceback" in node.log_text() for node in (*cluster, inside))

@@ -21,19 +21,31 @@ def block(page, label):
 
 
 def docker_steps(dockerfile, secret_file):
-    """The shell command of each RUN instruction. Only one that mounts the secret can read it."""
-    first, *steps = re.split(r"(?m)^RUN ", dockerfile.replace("\\\n", ""))
-    assert first == "", dockerfile
-    mount = "--mount=type=secret,id=hub_key"
-    return [
-        step.removeprefix(mount).replace("/run/secrets/hub_key", str(secret_file))
-        if step.startswith(mount)
-        else step
-        for step in steps
-    ]
+    """The shell command of each ADD and RUN. Only one that mounts the secret can read it.
+
+    Each starts with the variables of ENV. The image's /var/tmp becomes the home directory.
+    """
+    steps, exports, mount = [], "", "--mount=type=secret,id=hub_key"
+    for line in dockerfile.replace("\\\n", "").replace("/var/tmp", "$HOME").splitlines():
+        instruction, _, rest = line.partition(" ")
+        if instruction == "ENV":
+            exports += f"export {rest} && "
+        elif instruction == "ADD":
+            steps.append("curl -fsS {1} -o {2}".format(*rest.split()))
+        else:
+            assert instruction == "RUN", dockerfile
+            if rest.startswith(mount):
+                rest = rest.removeprefix(mount).replace("/run/secrets/hub_key", str(secret_file))
+            steps.append(exports + rest)
+    return steps
+
+
+def with_options(script, options):
+    """The script with further options for the setup command."""
+    return re.sub(r"escript (/var/tmp/|\$HOME/)?hexhub-setup", rf"\g<0> {options}", script)
 
 
 def without_installation(script):
     """The script without the steps that would download Hex, rebar3 or a system package."""
     script = re.sub(r"(HEX_MIRROR=\S+ )?mix local\.\w+ --force --if-missing", "true", script)
-    return re.sub(r"(?m)^apt-get .*\n", "", script)
+    return re.sub(r"(?m)^apt-get .*\n", "", with_options(script, "--no-install"))

@@ -127,10 +127,10 @@ def _format_steps(steps: dict[str, Any]) -> str:
     return "\n\n".join(
         (
             f"The signing key of {steps['url']} is now {steps['fingerprint']}",
-            "With mix, run:",
+            f"On each laptop, run the command on {steps['url']}/setup again.",
+            "Where mix was configured with mix hex.repo add, run:",
             text["mix-replace-key"],
-            "With rebar3, run the laptop setup again. If a rebar.config lists the hub's "
-            "repositories, also replace repo_public_key in each entry:",
+            "If a project's rebar.config has entries like this, replace repo_public_key in each:",
             text["rebar3-repository"],
             "Then run:",
             text["rebar3-refresh"],

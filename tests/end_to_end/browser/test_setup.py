@@ -14,7 +14,7 @@ from tests.end_to_end.rebar3 import require_rebar3
 from tests.programs import FRUGAL_ERLANG
 from tests.support.node import run
 from tests.support.packages import mix_project, rebar3_project, tarball
-from tests.support.setup_page import without_installation
+from tests.support.setup_page import with_options
 
 
 def _lines(page: Page, tool: str) -> dict[str, str]:
@@ -70,7 +70,8 @@ def test_rebar3_fetches_private_packages_with_a_key_generated_on_the_page(
         '{application,consumer,[{vsn,"0.1.0"},{applications,[kernel,stdlib]}]}.\n'
     )
     (project / "rebar.config").write_text(config.replace("my_package", "anvil"))
-    _run(f"{lines['Run once on each machine']}\nrebar3 compile", project)
+    setup = with_options(lines["Run once on each machine"], "--yes --no-install")
+    _run(f"{setup}\nrebar3 compile", project)
     assert (project / "_build/default/lib/anvil/ebin/anvil.beam").exists()
 
 
@@ -102,6 +103,6 @@ def test_mix_publishes_and_fetches_with_its_setup_snippet(
     for path, text in mix_project("consumer", "0.1.0", deps).items():
         (consumer / path).parent.mkdir(parents=True, exist_ok=True)
         (consumer / path).write_bytes(text)
-    setup = without_installation(lines["Run once on each machine"])
+    setup = with_options(lines["Run once on each machine"], "--public --yes --no-install")
     _run(f"{setup}\nmix deps.get", consumer, **variables)
     assert (consumer / "deps/hearth/mix.exs").exists()

@@ -438,6 +438,8 @@ REPOSITORY = (
         "POST /sources/{location*}": ask(everybody, path={"location": "host/;/git-upload-pack"}),
         "GET /sources/-/gitconfig": ask(everybody),
         "PUT /sources/-/gitconfig": ask(everybody, data=b"%{}"),
+        "GET /hexhub-setup": ask(everybody),
+        "GET /setup/profile": ask(anyone),
         "GET /sources/-/install.exs": ask(everybody),
         "GET /sources/-/nifs/{name}/{version}/{file}": ask(everybody, found=False),
         "GET /sources/-/platforms/{platform}/nifs/{name}/{version}": ask(

@@ -24,7 +24,7 @@ PUBLIC_PACKAGE, PRIVATE_PACKAGE = "quokka", "wombat"
 
 OPEN = re.compile(
     r"/(repo/)?(repos/\{repository\}/)?public_key"
-    r"|/upstreams/\{repository\}/public_key|/sources/-/install.exs"
+    r"|/upstreams/\{repository\}/public_key|/sources/-/install.exs|/hexhub-setup"
     r"|/(repo/)?installs/.*"
     r"|/health.*|/status|/metrics|/api/cluster/status"
     r"|/first-run|/login.*|/logout|/password/.*|/email/verify|/mails/off"

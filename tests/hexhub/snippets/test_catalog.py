@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.snippets import CATALOG, Target, Vendor, render
+from hexhub.snippets import CATALOG, Target, Vendor, render, setup_script
 from tests.hexhub import hubs
 from tests.programs import require
 
@@ -50,7 +50,7 @@ def dockerfile(files):
         for line in file.read_text().replace("\\\n", "").splitlines():
             instruction, _, rest = line.partition(" ")
             assert instruction in ("RUN", "ADD", "ENV")
-            check("sh", "-nc", re.sub(r"^--mount=\S+", "", rest))
+            check("sh", "-nc", re.sub(r"^--(mount|chmod)=\S+", "", rest))
 
 
 def erlang(files):
@@ -59,7 +59,20 @@ def erlang(files):
 
 
 def elixir(files):
-    check("elixir", "-e", "Enum.each(System.argv(), &Code.eval_file/1)", "--", *files)
+    """Each snippet is an element of a list."""
+    code = 'for file <- System.argv(), do: Code.eval_string("[#{File.read!(file)}]")'
+    check("elixir", "-e", code, "--", *files)
+
+
+def formatted_elixir(files):
+    """A project may run `mix format --check-formatted` in CI."""
+    check("mix", "format", "--check-formatted", *files)
+
+
+def rebar3_script(files):
+    evaluate = "{ok, []} = file:script(F, [{'CONFIG', []}, {'SCRIPT', F}])"
+    code = f"[{evaluate} || F <- init:get_plain_arguments()], halt()."
+    check("erl", "-noshell", "-env", "ERL_CRASH_DUMP_SECONDS", "0", "-eval", code, "-extra", *files)
 
 
 def schema(name):
@@ -77,6 +90,8 @@ VALIDATORS = {
     r"Dockerfile": dockerfile,
     r"\.config$": erlang,
     r"mix\.exs": elixir,
+    r"config\.exs": formatted_elixir,
+    r"config\.script": rebar3_script,
     r"gleam\.toml": lambda files: [tomllib.loads(file.read_text()) for file in files],
     r"mcp\.json": lambda files: [json.loads(file.read_text()) for file in files],
     r"github/workflows": lambda files: check("actionlint", *files),
@@ -121,18 +136,21 @@ def test_a_snippet_changes_one_release_in_the_selected_repository(target):
         assert len(actions) <= 1, name
         for action in actions:
             assert ("acme" in action) is target.private, name
-            assert f"{target.url}/api" in text, name
+            assert f"{target.url}/api" in text or "hub.example.com/env.sh" in text, name
 
 
 @pytest.mark.parametrize("target", TARGETS)
-def test_hex_receives_a_credential_only_after_both_of_its_urls_name_the_hub(target):
-    """Otherwise, it would exchange the key of `hexpm` or of `hexpm:ORG` at hex.pm."""
+def test_no_snippet_stores_a_credential_that_hex_would_send_to_hexpm(target):
+    """Only the setup script does that, in one write with the hub's URLs."""
     for name in CATALOG:
-        text = render(name, target)
-        if credential := re.search(r"set hexpm --auth-key|hex\.(organization|user) auth", text):
-            before = text[: credential.start()]
-            assert f"api_url {target.url}/api" in before, name
-            assert f"add hexpm {target.url}/repo " in before, name
+        assert not re.search(r"set hexpm|hex\.(organization|user) auth", render(name, target)), name
+
+
+def test_an_organization_with_the_name_of_a_command_does_not_run_it():
+    commands = re.findall(r'(?m)^command\(\["(\w+)"', setup_script.render(PRIVATE.url, ""))
+    assert "undo" in commands
+    for name in commands:
+        assert f"hexhub-setup setup {name}" in render("profile", replace(PRIVATE, repository=name))
 
 
 def test_mix_keeps_hexpm_if_the_hub_has_only_private_packages_to_offer():
@@ -142,7 +160,9 @@ def test_mix_keeps_hexpm_if_the_hub_has_only_private_packages_to_offer():
 
 def test_a_publishing_job_adds_only_the_repositories_that_its_key_reads():
     for name in ("github-publish", "github-trusted", "gitlab-trusted", "forgejo-trusted"):
-        assert re.findall(r"repo add (\w+)", render(name, EVERYTHING)) == ["hexpm", "acme", "oban"]
+        assert "hexhub-setup acme --machine" in render(name, EVERYTHING)
+        plain = render(name, replace(EVERYTHING, has_upstream=False))
+        assert re.findall(r"repo add (\w+)", plain) == ["acme", "oban"]
 
 
 def test_hex_mirror_is_set_only_for_installing_builds():

@@ -12,10 +12,12 @@ TOOLS = {"mix": "mix", "rebar3": "rebar3", "gleam": "Gleam"}
 PLACES = {"laptop": "Laptop", "docker": "Docker", "ci": "CI"}
 
 GLEAM_NOTE = "This covers only Git dependencies. Gleam always fetches Hex packages from hex.pm."
-SIGN_OUT_NOTE = (
-    "The hub replaces hex.pm for mix on this machine, also for publishing, and mix is signed out."
+PROFILE_NOTE = (
+    "Run it in a project to have that project use the hub. "
+    "Your other projects and your hex.pm sign-in are not affected."
 )
-REBAR3_NOTE = "rebar3 then starts its output with lines that name this script."
+SELECTOR_NOTE = "The setup command offers to add these lines. Commit them."
+API_URL_NOTE = "Add this to the project function, so that mix never publishes the source to hex.pm."
 REBAR3_ORGANIZATIONS_NOTE = (
     "List only the organizations that this project uses, in one hex term. "
     "rebar3 takes a package from the first one that has its name."
@@ -47,6 +49,14 @@ def panels(target: Target, gleam_entries: str | None = None) -> list[Panel]:
     for tool in TOOLS:
         dependency = _dependency(target, tool, gleam_entries)
         laptop = {"Publish a package": _publish(target, tool)}
+        if _uses_profile(target, tool):
+            laptop = {
+                "Select the hub in a project": [
+                    _step(target, f"{tool}-selector", "Select the profile", SELECTOR_NOTE)
+                ],
+                **laptop,
+                "Check the setup": [_step(target, "profile-status", "Run in the project")],
+            }
         if (undo := _step(target, f"{tool}-undo", "Remove the configuration")).text:
             laptop["Undo the setup"] = [undo]
         if tool == "gleam" and gleam_entries:
@@ -61,24 +71,21 @@ def panels(target: Target, gleam_entries: str | None = None) -> list[Panel]:
     return found
 
 
+def _uses_profile(target: Target, tool: str) -> bool:
+    return tool == "rebar3" or (tool == "mix" and recipes.replaces_hexpm(target))
+
+
 def organization_style(target: Target) -> list[Step]:
     """Return the steps for dependencies with `organization:`."""
-    if recipes.replaces_hexpm(target):
-        note = "Run this after the laptop setup. The Docker and CI setups need no addition."
-        in_ci = []
-    else:
-        note = (
-            "This hub has no upstream, so packages that are only on hex.pm become unavailable. "
-            f"If you are signed in to hex.pm, first run {recipes.SIGN_OUT}."
-        )
-        in_ci = [_step(target, "organization-fetch", "Fetch with an API key in CI")]
-    return [
-        _step(
-            target, "organization-dependency", "Keep each dependency", "mix.lock stays the same."
-        ),
-        _step(target, "mix-sign-in", "Sign in on a laptop", note),
-        *in_ci,
-    ]
+    note = "mix.lock stays the same. Use one style for all packages of an organization."
+    steps = [_step(target, "organization-dependency", "Keep each dependency", note)]
+    if not recipes.replaces_hexpm(target):
+        note = "This hub has no upstream, so packages that are only on hex.pm become unavailable."
+        steps += [
+            _step(target, "profile", "Set up a laptop", PROFILE_NOTE, note),
+            _step(target, "profile-machine", "Set up a CI job that has HUB_KEY"),
+        ]
+    return steps
 
 
 def sections(target: Target) -> dict[str, dict[str, list[Step]]]:
@@ -137,16 +144,15 @@ def _key_note(target: Target, note: str) -> str:
 
 
 def _laptop(target: Target, tool: str) -> list[Step]:
-    has_key = target.read_key != snippets.KEY_PLACEHOLDER
-    setup = _step(
-        target,
-        f"{tool}-laptop",
-        "Run once on each machine",
-        "" if has_key or not target.needs_key else "Replace KEY with an API key that can fetch.",
-        SIGN_OUT_NOTE if tool == "mix" and recipes.replaces_hexpm(target) else "",
-        REBAR3_NOTE if tool == "rebar3" else "",
-        _coverage_note(target, tool),
-    )
+    notes = [_coverage_note(target, tool)]
+    lacks_key = target.read_key == snippets.KEY_PLACEHOLDER
+    if _uses_profile(target, tool):
+        sign_in = "The command signs you in through the browser." if lacks_key else ""
+        public = "" if target.needs_key else "Without an account, add --public to its second line."
+        notes = [sign_in, public, PROFILE_NOTE, *notes]
+    elif lacks_key and target.needs_key:
+        notes.insert(0, "Replace KEY with an API key that can fetch.")
+    setup = _step(target, f"{tool}-laptop", "Run once on each machine", *notes)
     if not setup.text:
         setup = replace(setup, title="No configuration is needed")
     if not target.has_sources:
@@ -163,7 +169,8 @@ def _docker(target: Target, tool: str) -> Step:
         "Fetch dependencies",
         "Add this after copying the project and lock files, and any config/ directory.",
         _key_note(target, "Build with --secret id=hub_key,env=HUB_KEY. No layer stores the key."),
-        "The image needs curl and Git 2.31 or later." if target.has_sources else "",
+        "The image needs Git 2.31 or later." if target.has_sources else "",
+        "It also needs curl." if target.has_sources and not _uses_profile(target, tool) else "",
         _coverage_note(target, tool),
     )
 
@@ -174,6 +181,9 @@ def _ci(target: Target, tool: str) -> Step:
         f"{tool}-ci",
         "Run at the start of each job",
         _key_note(target, "Store an API key that can fetch as the secret HUB_KEY."),
+        "Outside GitHub Actions, repeat the env.sh line in each step that starts a new shell."
+        if _uses_profile(target, tool)
+        else "",
         _coverage_note(target, tool),
     )
 
@@ -213,8 +223,10 @@ def _publish(target: Target, tool: str) -> list[Step]:
         "" if target.private else "Everyone who can read this hub can download the source code.",
         tool_notes[tool],
     )
-    if tool != "rebar3":
+    if tool == "gleam":
         return [publish]
+    if tool == "mix":
+        return [_step(target, "mix-api-url", "Set the API URL", API_URL_NOTE), publish]
     note = "Merge the second line with any existing hex term."
     return [_step(target, "rebar3-plugin", "Add the publishing plugin", note), publish]
 

@@ -246,8 +246,8 @@ async def test_a_closed_hub_puts_the_key_into_the_public_lines_too(tmp_path: Pat
         await browser.sign_in("mara", PASSWORD)
         shown = re.sub("<[^>]*>", "", (await browser.get("/setup")).text)
         for line in (
-            "HUB_KEY=KEY",
-            "Key = &lt;&lt;&#34;KEY",
+            "signs you in through the browser",
+            "/run/secrets/hub_key",
             "secrets.HUB_KEY",
             "hostRules",
         ):

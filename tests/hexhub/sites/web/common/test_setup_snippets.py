@@ -36,14 +36,14 @@ async def test_a_closed_hub_does_not_offer_a_mirror_that_finds_nothing(tmp_path:
             shown = await page(hub, path)
             for name in ("mirror", "mirror-rebar3", "mirror-docker"):
                 assert setup_snippets.snippet(name, hub.hub).splitlines()[0] not in shown
-            assert "HUB_KEY=KEY" in shown
-            assert "set hexpm --auth-key" in await commands(hub, path)
+            assert "escript hexhub-setup" in await commands(hub, path)
+            assert "--public" not in await commands(hub, path)
 
 
 async def test_an_open_hub_needs_no_key(hub: TestHub) -> None:
     shown = await commands(hub, "/help/start?repository=hexpm")
-    assert "mix local.hex" in shown
-    assert "--auth-key" not in shown
+    assert "hexhub-setup --public" in shown
+    assert "HUB_KEY" not in shown
 
 
 @pytest.mark.parametrize("template", text.template_names())
@@ -83,7 +83,7 @@ async def test_the_generated_key_reads_exactly_the_organizations_in_the_setup(hu
     shown = await (await signed_in(hub)).send(path, "/setup/key")
     setup = setup_page.block(shown.text, "mix, Laptop: Run once")
     assert set(re.findall(r"/repos/(\w+)", setup)) == covered
-    reader = Person(hub, "mara", re.search(r"HUB_KEY=(\w+)", setup)[1])
+    reader = Person(hub, "mara", re.search(r"--auth-key (\w+)", setup)[1])
     for name in ("able", "zeta"):
         assert ((await reader.get(f"/repos/{name}/names")).status == 200) is (name in covered)
 

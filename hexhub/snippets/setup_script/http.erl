@@ -1,0 +1,135 @@
+%%% HTTP requests. Redirects are never followed, so the API key reaches only the hub.
+
+%% Returns the certificates of the private authorities that it trusts.
+configure_http(#{authorities := Stored}) ->
+    [element(1, application:ensure_all_started(App)) == ok orelse
+         fail("Erlang's ~p application is missing. Install the package erlang-~p.", [App, App])
+     || App <- [inets, ssl]],
+    #{scheme := Scheme, host := Host} = uri_string:parse(?HUB),
+    {Tls, Private} = tls_options(Scheme, Stored),
+    put(http_options, [{ssl, Tls}, {autoredirect, false}, {connect_timeout, 10000}, {timeout, 180000}
+                       | configure_proxy(Scheme, Host)]),
+    Private.
+
+tls_options("http", _) ->
+    %% Unused, but without it Erlang fails on a system that has no certificates.
+    {[{verify, verify_none}], []};
+tls_options("https", Stored) ->
+    Given =
+        case network_setting(["HEX_CACERTS_PATH"], cacerts_path) of
+            "" -> [];
+            File ->
+                certificates(File) /= [] orelse
+                    fail("~ts contains no certificate. Set HEX_CACERTS_PATH to a PEM file.", [File]),
+                certificates(File)
+        end,
+    System = system_certificates(),
+    Private = lists:usort(Given ++ Stored) -- System,
+    Private ++ System /= [] orelse
+        fail("This system has no CA certificates. Install ca-certificates, or set HEX_CACERTS_PATH.", []),
+    Wildcards = [{match_fun, public_key:pkix_verify_hostname_match_fun(https)}],
+    {[{verify, verify_peer}, {cacerts, Private ++ System}, {customize_hostname_check, Wildcards}], Private}.
+
+certificates(File) ->
+    [Der || {'Certificate', Der, _} <- public_key:pem_decode(read(File))].
+
+system_certificates() ->
+    try [element(2, Certificate) || Certificate <- public_key:cacerts_get()]
+    catch error:_ -> []
+    end.
+
+certificate_bundle(Private) ->
+    public_key:pem_encode([{'Certificate', Der, not_encrypted} || Der <- Private ++ system_certificates()]).
+
+configure_proxy(Scheme, Host) ->
+    Name = Scheme ++ "_proxy",
+    Proxy = network_setting([Name, string:uppercase(Name)], list_to_atom(Name)),
+    Exceptions = string:lexemes(network_setting(["no_proxy", "NO_PROXY"], no_proxy), ", "),
+    IsExempt = fun(Entry) ->
+        Entry == "*" orelse lists:suffix("." ++ string:trim(Entry, leading, "*."), "." ++ Host)
+    end,
+    case Proxy == "" orelse lists:any(IsExempt, Exceptions) of
+        true ->
+            [];
+        false ->
+            case uri_string:parse("//" ++ lists:last(string:split(Proxy, "://"))) of
+                #{host := [_ | _] = ProxyHost} = Parts ->
+                    Address = {{ProxyHost, maps:get(port, Parts, 80)}, []},
+                    ok = httpc:set_options([{proxy, Address}, {https_proxy, Address}]),
+                    [{proxy_auth, {uri_string:unquote(User), uri_string:unquote(Password)}}
+                     || [User, Password] <- [string:split(maps:get(userinfo, Parts, ""), ":")]];
+                _ ->
+                    fail("~ts is not a URL. Correct or unset it.", [Name])
+            end
+    end.
+
+%% As in Hex, a variable overrides `mix hex.config`.
+network_setting(Variables, Name) ->
+    Stored = unicode:characters_to_list(proplists:get_value(Name, personal_hex_config(), "")),
+    hd([Value || Variable <- Variables, [_ | _] = Value <- [os:getenv(Variable, "")]] ++ [Stored]).
+
+download(Path, Key) ->
+    successful_body(Path, request(get, Path, Key, none)).
+
+successful_body(_, {200, Body}) -> Body;
+successful_body(Path, Response) -> fail("Cannot fetch ~ts~ts: ~ts", [?HUB, Path, describe_response(Response)]).
+
+request(Method, Path, Key, Body) ->
+    Headers = [{"user-agent", "hexhub-setup"}, {"accept", "application/vnd.hex+erlang, */*;q=0.5"},
+               {"connection", "close"} | [{"authorization", binary_to_list(Key)} || Key /= nil]],
+    case Body of
+        none -> send(Method, {?HUB ++ Path, Headers}, 10);
+        {Type, Content} -> send(Method, {?HUB ++ Path, Headers, Type, Content}, 10)
+    end.
+
+%% The retries outlast an election, and reach another member during a rolling upgrade.
+send(Method, Request, Attempts) ->
+    case send_once(Method, Request) of
+        {ok, {{_, Status, _}, _, Body}} ->
+            Decoded = decode(Body),
+            OlderMember = Status == 404 orelse (Status == 401 andalso Method == post),
+            case Attempts > 1 andalso (OlderMember orelse lists:member(Status, [502, 503, 504])) of
+                true -> timer:sleep(1000), send(Method, Request, Attempts - 1);
+                false -> {Status, Decoded}
+            end;
+        {error, Reason} ->
+            Advice =
+                case matches(atoms(Reason), "tls_alert") of
+                    true -> "For a private CA, set HEX_CACERTS_PATH to its PEM file.";
+                    false -> "Check your network, VPN and proxy."
+                end,
+            fail("Cannot reach ~ts (~ts). ~ts", [?HUB, atoms(Reason), Advice])
+    end.
+
+send_once(Method, Request) ->
+    Send = fun(Family) ->
+        ok = httpc:set_options([{ipfamily, Family}]),
+        Options = [{body_format, binary}, {ipv6_host_with_brackets, true}],
+        %% On a 503 with Retry-After, some versions of httpc retry without a limit.
+        case httpc:request(Method, Request, get(http_options), [{sync, false} | Options]) of
+            {ok, Id} ->
+                receive
+                    {http, {Id, {error, _} = Failure}} -> Failure;
+                    {http, {Id, Response}} -> {ok, Response}
+                after 180000 -> {error, timeout}
+                end;
+            Failure -> Failure
+        end
+    end,
+    case Send(inet) of
+        {error, {failed_connect, [_, {inet, _, nxdomain}]}} -> Send(inet6);
+        Result -> Result
+    end.
+
+decode(<<131, _/binary>> = Body) -> binary_to_term(Body, [safe]);
+decode(Body) -> Body.
+
+describe_response({Status, Body}) ->
+    Text =
+        case Body of
+            #{<<"error_description">> := Description} -> Description;
+            #{<<"message">> := Message} -> Message;
+            <<First, _/binary>> when First /= $<, byte_size(Body) < 500 -> Body;
+            _ -> <<>>
+        end,
+    format("HTTP ~b ~ts", [Status, string:trim(re:replace(Text, "[^ -~]+", " ", [global]))]).

@@ -1,0 +1,124 @@
+%%% Hex, rebar3 and the build commands
+
+install_tools(Dir, #{has_upstream := HasUpstream}) ->
+    case {os:find_executable("mix"), os:find_executable("rebar3")} of
+        {false, false} when HasUpstream ->
+            install_rebar3(path(Dir, "bin/rebar3"));
+        {false, _} ->
+            ok;
+        _ ->
+            %% Elixir before 1.18 reads only HEX_MIRROR.
+            Mirror = [{Name, ?HUB} || HasUpstream, Name <- ["HEX_MIRROR", "HEX_BUILDS_URL"]],
+            [execute("mix", [Task, "--force", "--if-missing"], Dir, Mirror, [{cd, Dir}]) == 0 orelse
+                 fail("The profile was saved, but mix ~ts failed. Run the setup again, or add --no-install.", [Task])
+             || Task <- ["local.hex", "local.rebar"]]
+    end.
+
+install_rebar3(File) ->
+    Otp = list_to_integer(erlang:system_info(otp_release)),
+    Rows = string:lexemes(binary_to_list(download("/installs/rebar.csv", nil)), ["\r\n", $\n]),
+    Builds = [{list_to_integer(Release), [string:to_integer(Part) || Part <- string:lexemes(Version, ".")],
+               Checksum, lists:concat(["/installs/", Elixir, "/rebar3-", Version, "-otp-", Release])}
+              || Row <- Rows, [Version, Checksum, Elixir, Release | _] <- [string:lexemes(Row, ",")],
+                 list_to_integer(Release) =< Otp],
+    Builds /= [] orelse fail("The hub has no rebar3 for OTP ~b. Install it, or add --no-install.", [Otp]),
+    {_, _, Expected, Path} = lists:max(Builds),
+    Program = download(Path, nil),
+    string:equal(binary:encode_hex(crypto:hash(sha512, Program)), Expected, true) orelse
+        fail("~ts~ts does not match its checksum. Run the setup again.", [?HUB, Path]),
+    write(File, Program),
+    check(file:change_mode(File, 8#755), File),
+    print("Installed ~ts. Add its directory to PATH.", [File]).
+
+run_build(Dir, Program, Arguments) ->
+    #{key := Key} = Profile = require_profile(Dir),
+    [fail("~ts", [Problem]) || Problem <- profile_problems(Dir, Profile)],
+    selects_other_hub() andalso fail("This project selects another hub. Use that hub's hexhub-setup.", []),
+    configure_http(Profile),
+    Settings = temporary_name(path(Dir, "gitconfig")),
+    Installer = temporary_name(path(Dir, "install.exs")),
+    Tool = filename:basename(Program),
+    Status =
+        try
+            write(Settings, git_settings(Dir, Tool, Key)),
+            Count = os:getenv("GIT_CONFIG_COUNT", "0"),
+            Variables = [{"HUB_KEY", Key /= nil andalso binary_to_list(Key)},
+                         {"GIT_CONFIG_KEY_" ++ Count, "include.path"}, {"GIT_CONFIG_VALUE_" ++ Count, Settings},
+                         {"GIT_CONFIG_COUNT", integer_to_list(list_to_integer("0" ++ Count) + 1)}],
+            Result = execute(Program, Arguments, Dir, Variables, []),
+            Fetched = Tool == "mix" andalso Arguments -- ["deps.get", "deps.update"] /= Arguments,
+            Result == 0 andalso Fetched andalso install_downloads(Installer, Dir, Variables),
+            Result
+        after
+            [delete(File) || File <- [Settings, Installer]]
+        end,
+    halt(Status).
+
+install_downloads(Installer, Dir, Variables) ->
+    write(Installer, download("/sources/-/install.exs", nil)),
+    execute("elixir", [Installer], Dir, Variables, []) == 0 orelse
+        warn("The build will download the missing files from their origins.", []).
+
+%% They apply to one command, because the mirror's stale refs must not affect the user's own clones.
+git_settings(Dir, Tool, Key) ->
+    Path = "/sources/-/gitconfig",
+    Locks = ["mix.lock" || Tool /= "rebar3"] ++ ["rebar.lock" || Tool /= "mix"],
+    Response =
+        case [Lock || Lock <- Locks, filelib:is_regular(Lock)] of
+            [] -> request(get, Path, Key, none);
+            [Lock | _] -> request(put, Path, Key, {"application/octet-stream", read(Lock)})
+        end,
+    %% Git would send a header to the target of a redirect too. The empty value resets the user's
+    %% helpers, which would store the key.
+    [successful_body(Path, Response),
+     "\n[credential \"" ?HUB "\"]\nhelper =\nhelper = \"!f() { echo username=@GIT_LOGIN@; echo password=$HUB_KEY; }; f\"\n",
+     [native(["[http \"" ?HUB "\"]\nsslCAInfo = \"", File, "\"\n"]) || {"HEX_CACERTS_PATH", File} <- variables(Dir)]].
+
+%% Runs a program with the profile selected, and returns its exit code.
+execute(Program, Arguments, Dir, Variables, Options) ->
+    Found = [File || [_ | _] = File <- [os:find_executable(Program), os:find_executable(Program, path(Dir, "bin"))]],
+    Found /= [] orelse fail("~ts was not found in PATH.", [Program]),
+    Unset = [{Name, false} || Name <- ["ESCRIPT_NAME" | stray_variables()]],
+    Environment = maps:to_list(maps:from_list(Unset ++ variables(Dir) ++ Variables)),
+    Port = open_port({spawn_executable, filename:absname(hd(Found))},
+                     [{args, Arguments}, {env, Environment}, exit_status, nouse_stdio | Options]),
+    receive {Port, {exit_status, Status}} -> Status end.
+
+%%% rebar3 reads its trusted certificates only from the user's own configuration, not the profile.
+
+offer_rebar3_authorities(#{authorities := []}, _) ->
+    ok;
+offer_rebar3_authorities(#{authorities := Authorities}, Options) ->
+    Config = personal_rebar3("rebar.config"),
+    Bundle = rebar3_bundle(),
+    case proplists:get_value(ssl_cacerts_path, terms_or_empty(Config)) of
+        undefined ->
+            print("For the private CA, rebar3 needs this in ~ts:~n~ts", [Config, rebar3_bundle_line()]),
+            Unattended = is_map_key("--machine", Options) andalso not filelib:is_regular(Config),
+            case Unattended orelse confirm("Add it? rebar3 then trusts this CA in every project.", Options) of
+                true ->
+                    write(Bundle, certificate_bundle(Authorities)),
+                    write(Config, [read(Config), rebar3_bundle_line()]);
+                false ->
+                    warn("rebar3 cannot reach the hub until you run the setup again and accept.", [])
+            end;
+        Bundle ->
+            write(Bundle, certificate_bundle(lists:usort(Authorities ++ certificates(Bundle)) -- system_certificates()));
+        File ->
+            Authorities -- certificates(File) == [] orelse
+                warn("rebar3 cannot reach the hub until you append its CA to ~ts.", [File])
+    end.
+
+remove_rebar3_authorities() ->
+    Config = personal_rebar3("rebar.config"),
+    case binary:split(read(Config), rebar3_bundle_line()) of
+        [Before, After] -> write(Config, [Before, ["\n" || After /= <<>>], After]), delete(rebar3_bundle());
+        [_] -> ok
+    end.
+
+%% Outside the profile, because every rebar3 download fails if this file is missing.
+rebar3_bundle() ->
+    personal_rebar3("hexhub-" ?NAME ".pem").
+
+rebar3_bundle_line() ->
+    utf8(["\n{ssl_cacerts_path, ", io_lib:write_string(rebar3_bundle()), "}.\n"]).

@@ -1,0 +1,296 @@
+"""The setup changes only the projects that use the hub, however it ends.
+
+`Laptop` checks after every command that no hub's credential reached another host.
+"""
+
+import pytest
+
+from tests.end_to_end.test_complete_setup import replace_in, selector
+from tests.end_to_end.used_laptop import (
+    FETCH,
+    HUB,
+    PERSONAL,
+    SAVED,
+    SECOND,
+    STRAY,
+    Laptop,
+    running_world,
+)
+from tests.support.packages import mix_project, rebar3_project, tarball
+from tests.support.source_registry import PEM
+
+LAPTOP = "mix, Laptop: Run once"
+
+
+@pytest.fixture(scope="module", params=["oldest", "current"])
+def world(request, tmp_path_factory):
+    with running_world(tmp_path_factory.mktemp("world"), request.param) as world:
+        yield world
+
+
+@pytest.fixture
+def laptop(world, tmp_path):
+    return Laptop(world, tmp_path)
+
+
+def commit_selectors(laptop):
+    """Give the work project the lines on /setup, as a teammate's commit does."""
+    for tool, file in (("mix", "config/config.exs"), ("rebar3", "rebar.config.script")):
+        laptop.write(f"work/{file}", laptop.world.block(f"{tool}, Laptop, Select") + "\n")
+    laptop.write("work/rebar.config", "{deps, [erl_core, erl_open]}.\n" + selector("acme"))
+
+
+def test_a_successful_repeated_and_undone_setup(world, laptop):
+    personal, first_key = laptop.personal_files(), world.key()
+    assert len(world.block(LAPTOP).splitlines()) <= 3
+    laptop.enter("client").set_up(SECOND)
+    assert "Setup succeeded" in laptop.enter("work").set_up(key=first_key)
+    assert laptop.profile.stat().st_mode & 0o777 == 0o700
+    laptop.assert_uses(HUB)
+    assert "global_tool ran" in laptop.run(f"{SAVED} status && rebar3 get-deps")
+
+    laptop.run(
+        "mix hex.repo add own https://own.test --auth-key mine && mix hex.config http_timeout 7"
+    )
+    own_settings = laptop.profile / ".config/rebar3/rebar.config"
+    own_settings.write_text("{erl_opts, []}.\n")
+    assert "This project selects the profile" in laptop.set_up()
+    stored = (laptop.profile / "hex.config").read_text()
+    assert ("mine" in stored, "http_timeout" in stored, first_key in stored) == (True, True, False)
+    assert own_settings.read_text() == "{erl_opts, []}.\n"
+    replace_in(laptop.directory / "mix.exs", "repo:", "organization:")
+    laptop.assert_uses(HUB)
+    assert laptop.personal_files() == personal
+    laptop.assert_open_source_builds_without_the_hub()
+
+    personal = laptop.personal_files()
+    with world.network.replaced(HUB):
+        offline = laptop.try_run(f"{SAVED} status")
+        assert (offline.code, "hexpm, acme" in offline.text) == (1, True)
+        laptop.run(world.block("mix, Laptop, Undo"))
+    assert (laptop.profile.exists(), laptop.personal_files()) == (False, personal)
+    assert world.accepts(first_key)
+    laptop.assert_stops()
+    laptop.run("HUB_PROFILE=off mix loadconfig && HUB_PROFILE=off rebar3 version")
+    laptop.enter("client").assert_uses(SECOND)
+
+
+def test_a_failed_setup_changes_nothing(world, laptop):
+    commit_selectors(laptop)
+    other_key, hub = world.key(SECOND), world.network.servers[HUB]
+    laptop.enter("client").set_up(SECOND, other_key)
+    laptop.enter("work").run(f"curl -fsSO https://{HUB}/hexhub-setup")
+    laptop.environment["HUB_KEY"] = world.key()
+    setup = "escript hexhub-setup acme --yes --no-install"
+
+    def serving(path, response):
+        return lambda request: response if request.path.endswith(path) else hub(request)
+
+    forged = (200, {}, world.registry.files["/repos/acme/names"])
+    redirect = (302, {"location": "https://hex.pm/"}, b"")
+    failures = [
+        (None, setup, "Cannot reach"),
+        (hub, f"env -u HEX_CACERTS_PATH {setup}", "HEX_CACERTS_PATH"),
+        (hub, f"HUB_KEY={'0' * 32} {setup}", "rejected the API key"),
+        (hub, f"HUB_KEY= {setup}", "empty or malformed"),
+        (hub, f"env -u HUB_KEY CI=true {setup}", "HUB_KEY is not set"),
+        (hub, f"HUB_KEY={other_key} {setup}", f"belongs to {SECOND}"),
+        (hub, f"{setup} zeta", "cannot fetch from the organization zeta"),
+        (hub, f"{setup} --public", "requires an API key"),
+        (hub, f"{setup} --dir ~", "is not empty"),
+        (hub, f"GITHUB_ENV=~/job {setup} --machine", "would override the profile"),
+        (serving("/public_key", (200, {}, PEM)), setup, "signing key differs"),
+        (serving("/names", forged), setup, "lacks the hub's signature"),
+        (serving("/profile", redirect), setup, "HTTP 302"),
+    ]
+    before = laptop.all_files()
+    for server, command, message in failures:
+        with world.network.replaced(HUB, server):
+            output = laptop.try_run(command)
+        assert (output.code, message in output.text) == (1, True), output.text
+        assert laptop.all_files() == before
+    laptop.assert_stops()
+
+
+def test_an_interrupted_setup_or_undo_either_stops_a_build_or_uses_the_hub(world, laptop):
+    commit_selectors(laptop)
+    personal, checked = laptop.personal_files(), set()
+    for arguments in ("acme --no-install", "acme --no-install", "undo"):
+        laptop.environment["HUB_KEY"] = world.key()
+        for _ in laptop.interruptions(arguments):
+            assert laptop.personal_files() == personal
+            files = [each for each in laptop.profile.rglob("*") if each.is_file()]
+            state = frozenset(each.read_bytes() for each in files if ".hexhub-" not in each.name)
+            for tool, name in (("mix", "select.exs"), ("rebar3", "select.script")):
+                is_selectable = (laptop.profile / name).exists()
+                if (case := (tool, is_selectable and state)) in checked:
+                    continue
+                checked.add(case)
+                if is_selectable:
+                    laptop.assert_uses(HUB, tools=[tool])
+                else:
+                    laptop.assert_stops([tool])
+    assert not laptop.profile.exists()
+
+
+def test_the_browser_issues_a_key_that_signing_out_revokes(world, laptop):
+    commit_selectors(laptop)
+    assert laptop.sign_in(world.block(LAPTOP), "deny")[0] == 1
+    assert not laptop.profile.exists()
+
+    code, printed = laptop.sign_in(world.block(LAPTOP))
+    assert code == 0, printed
+    world.secrets[HUB].add(key := laptop.stored_key())
+    laptop.run(world.block(LAPTOP))
+    assert laptop.stored_key() == key
+    laptop.assert_uses(HUB)
+    assert "1.0.0" in laptop.run("mix hex.info ex_core --organization acme")
+    refused = laptop.try_run("mix deps.get && mix hex.publish package --organization acme --yes")
+    assert (refused.code, laptop.contacted) == (1, {HUB})
+    assert "not authorized" in refused.text
+
+    laptop.run(f"{SAVED} logout && ! grep -r {key} ~")
+    assert not world.accepts(key)
+    for tool in FETCH:
+        assert laptop.fetch(tool)[1] == {}
+        assert laptop.contacted <= {HUB}
+
+
+def test_a_project_without_a_selector_fails_the_status_and_does_not_publish_to_hexpm(world, laptop):
+    laptop.enter(".").set_up()
+    laptop.enter("open_source").run(f"{SAVED} status")
+    status = laptop.enter("work").try_run(f"{SAVED} status")
+    assert status.code == 1
+    assert "config/config.exs does not select" in status.text
+    assert "erl_core is a package of acme" in status.text
+    assert laptop.fetch("mix")[1] == {}
+    assert not any("core" in each.path for each in laptop.requests)
+
+    laptop.enter("open_source").set_up()
+    publish = world.block("mix, Laptop, Publish a package: Publish")
+    laptop.run(f"mix deps.get\n{publish.replace('=KEY', '=' + world.key(HUB, 'api'))}")
+    assert laptop.contacted == {HUB}
+
+    del laptop.environment["HEX_API_URL"]
+    refused = laptop.try_run("rm -r config && mix hex.publish package --organization acme --yes")
+    assert refused.code != 0
+    assert {each.host for each in laptop.requests if each.path.startswith("/api")} == {HUB}
+
+
+def test_a_whole_machine_includes_the_rebar3_that_mix_starts(world, laptop):
+    personal = laptop.personal_files()
+    laptop.run(f"export HUB_KEY={world.key()}\n{world.block('mix, CI: Run')}\n{SAVED} status")
+    selected = f". ~/.hexhub/{HUB}/env.sh"
+    laptop.assert_uses(HUB, selected)
+    replace_in(laptop.directory / "mix.exs", ":ex_open", ":native")
+
+    for prefix in (selected, "rm -r _build deps ~/.hexhub/*/cache"):
+        assert "builder ran" in laptop.run(f"{prefix}\nmix deps.get && mix deps.compile")
+        assert laptop.contacted == {HUB}
+        commit_selectors(laptop)
+    assert laptop.personal_files() == personal
+
+    laptop.enter("client").set_up(SECOND)
+    laptop.assert_uses(SECOND, f"{selected}; export HEX_API_KEY={world.key()}")
+
+
+def test_a_later_github_step_uses_a_profile_in_another_directory(world, laptop):
+    commit_selectors(laptop)
+    for name in STRAY:
+        del laptop.environment[name]
+    setup = world.block("mix, CI: Run").partition("--machine")[0]
+    laptop.run(
+        f"rm -r ~/.config; export HUB_KEY={world.key()} GITHUB_ENV=~/job\n{setup} --machine --dir ~/p"
+    )
+
+    lines = (laptop.home / "job").read_text().splitlines()
+    laptop.environment |= dict(line.split("=", 1) for line in lines)
+    laptop.assert_uses(HUB)
+
+    laptop.run("escript ~/p/hexhub-setup undo && ! test -e ~/p && ! grep -r . ~/.config")
+
+
+def test_a_selector_has_no_effect_in_a_dependency(world, laptop):
+    for name, project, tool, file in (
+        ("ex_carrier", mix_project, "mix", "config/config.exs"),
+        ("erl_carrier", rebar3_project, "rebar3", "rebar.config.script"),
+    ):
+        lines = world.block(f"{tool}, Laptop, Select") + "\n"
+        body = tarball(
+            name, "1.0.0", project(name, "1.0.0") | {file: lines.encode()}, build_tools=[tool]
+        )
+        world.registry.add(body)
+    world.registry.build()
+    laptop.add_project("user", '{:ex_carrier, "~> 1.0"}, {:erl_carrier, "~> 1.0"},', "erl_carrier,")
+
+    laptop.run("mix deps.get && mix compile && rebar3 compile")
+
+    assert HUB not in laptop.contacted
+
+
+def test_a_redirected_profile_stops_the_build(laptop):
+    laptop.set_up()
+    for change in ("hex.repo remove hexpm", "hex.config trusted_mirror_url https://repo.hex.pm"):
+        laptop.run(f"mix {change}")
+        assert (SAVED in laptop.fetch("mix")[0].text, laptop.requests) == (True, [])
+        laptop.run(f"! {SAVED} status && {SAVED} --no-install")
+    laptop.assert_uses(HUB, tools=["mix"])
+    replace_in(
+        laptop.directory / "mix.exs", "hex: [", 'hex: [trusted_mirror_url: "https://hex.pm", '
+    )
+    assert "Remove trusted_mirror_url" in laptop.fetch("mix")[0].text
+
+
+def install_0_5_0(laptop, host):
+    """Its manual required removing the variables and rebar3's sign-in."""
+    laptop.enter("open_source").run("rm ~/.config/rebar3/hex.config")
+    for name in STRAY:
+        del laptop.environment[name]
+    laptop.run("\n".join(laptop.world.block_of_0_5_0(f"{tool}-laptop", host) for tool in FETCH))
+    laptop.enter("work")
+
+
+def test_the_setup_of_0_5_0_works_until_it_is_removed(world, laptop):
+    # That setup itself sends its key to hex.pm for a global plugin.
+    plugins = laptop.home / ".config/rebar3/rebar.config"
+    replace_in(plugins, "{plugins,", "{disabled,")
+    install_0_5_0(laptop, HUB)
+    commit_selectors(laptop)
+    laptop.assert_uses(HUB)
+    laptop.enter("open_source").run(
+        f"mix hex.config api_key {world.key()}\nmix hex.organization auth acme --key {world.key()}\n"
+        f"mix hex.repo add own https://own.test --auth-key {PERSONAL}"
+    )
+    laptop.write(
+        ".config/rebar3/hex.config", f'#{{<<"hexpm">> => #{{repo_key => <<"{world.key()}">>}}}}.'
+    )
+    personal = laptop.personal_files()
+
+    assert "remove-old-setup" in laptop.enter("work").set_up()
+    assert "without a selector" in laptop.try_run(f"{SAVED} remove-old-setup").text
+    assert laptop.try_run(f"HEX_API_KEY={world.key()} {SAVED} remove-old-setup --yes").code == 1
+    assert laptop.personal_files() == personal
+
+    for _ in laptop.enter("client").interruptions("remove-old-setup --yes"):
+        for tool in FETCH:
+            laptop.fetch(tool)
+            assert laptop.requests
+    remaining = b"".join(laptop.personal_files().values()).decode()
+    assert not any(secret in remaining for secret in world.secrets[HUB])
+    assert "own.test" in remaining
+    replace_in(plugins, "{disabled,", "{plugins,")
+    laptop.write("hexpm.pem", PEM.decode())  # the stand-in cannot sign with hex.pm's key
+    laptop.run("mix hex.repo set hexpm --public-key ~/hexpm.pem")
+    laptop.assert_open_source_builds_without_the_hub()
+    laptop.enter("work").assert_uses(HUB)
+
+
+def test_the_0_5_0_setup_of_another_hub_neither_satisfies_nor_redirects_a_selector(laptop):
+    install_0_5_0(laptop, SECOND)
+    commit_selectors(laptop)
+    laptop.assert_stops()
+
+    laptop.set_up()
+
+    laptop.assert_uses(HUB)
+    assert "no older setup" in laptop.run(f"{SAVED} remove-old-setup --yes")
