@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster import Node
+from hexhub import membership
 from hexhub.domain.operations import backups
 from hexhub.task_runner import Task
 
@@ -50,7 +51,7 @@ def _assignee(node: Node, configured: dict[str, bool]) -> str | None:
 def is_assigned(node: Node) -> bool:
     """Whether this node, which has the backup settings, creates the backups that are due."""
     if node.leading:
-        return not node.former_member  # backups of its empty hub would displace the cluster's
+        return membership.is_member(node)
     # With a lease, this node has every acknowledged write.
     return node.lease_valid() and _assignee(node, _configured(node)) == node.settings.name
 

@@ -18,7 +18,7 @@ import msgspec
 
 from cluster import Node, Status, View
 from cluster.files import rename_durably
-from hexhub import __version__
+from hexhub import __version__, empty_node, membership
 from hexhub.backup import (
     FORMAT,
     HEADER,
@@ -36,7 +36,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
 from hexhub.errors import HubError, StateConflict
 from hexhub.formats import signing_key
-from hexhub.schema import Release, schema
+from hexhub.schema import schema
 from hexhub.storage import Storage, ledger
 from hexhub.storage.replica_cache import bulk_reads
 
@@ -65,13 +65,8 @@ class Source:
 
     def require_member(self) -> None:
         """Raise StateConflict unless this node's tables are the cluster's."""
-        if self.node.former_member:  # backups of its empty hub would displace the cluster's
-            problem = "is no longer a cluster member"
-        elif self.node.join_refusal:
-            problem = f"is {self.node.join_refusal}"
-        elif self.node.suspended:
-            problem = "is suspended and its data is stale"
-        else:
+        problem = membership.describe_unusable_tables(self.node)
+        if problem is None:
             return
         raise StateConflict(
             f"this node {problem}: back up a member. If this node has the only remaining data, "
@@ -183,7 +178,7 @@ def build_header(
         tables_only=tables_only,
         keys=keys,
         epoch=ledger.backup_epoch(view, status.cluster),
-        empty=next(view.scan(Release), None) is None,
+        empty=not empty_node.has_releases(view),
         access=source.access(),
     )
 

@@ -85,6 +85,32 @@ class NodeState:
         """Whether this node is a member of the live hub, or of a copy."""
         return self.is_active or self.current.name == "copy"
 
+    @property
+    def is_outside_hub(self) -> bool:
+        """Whether this node is unjoined or superseded, so its Raft role is not one in the hub."""
+        return self.node.former_member or (self.evidence is not None and not self.is_copy)
+
+    @property
+    def is_superseded(self) -> bool:
+        """Whether a restored or recovered hub has taken over from this one."""
+        return self.node.superseded
+
+    @property
+    def superseded_at(self) -> datetime | None:
+        """The time of that takeover, by the successor's clock."""
+        return self.evidence.taken_over_at if self.evidence else None
+
+    @property
+    def suspension(self) -> str:
+        """Why this node is suspended; empty if it is not."""
+        return self.node.suspended
+
+    @property
+    def join_target(self) -> str | None:
+        """The member in CLUSTER_JOIN, while this node has yet to join it."""
+        evidence = self.evidence
+        return evidence.subject if evidence and evidence.kind == "setting" else None
+
     def allows(self, task: Task) -> bool:
         """Whether a background task may run in this state."""
         if task.while_inactive:
@@ -161,6 +187,12 @@ class NodeState:
         with self.node.store.view() as view:
             own = copied_hubs.taken_over_at(view, self.cluster)
         return own is not None and own >= taken_over_at
+
+    def record_takeover(self) -> None:
+        """Make a copy or a superseded hub active."""
+        self.may_be_copy = False
+        if self.is_superseded or self.is_copy:
+            self.record(None)
 
     def record(self, evidence: Evidence | None) -> None:
         """Change the state. It applies even if the disk cannot store it."""

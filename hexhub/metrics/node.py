@@ -18,6 +18,7 @@ from prometheus_client.registry import Collector
 
 from cluster import Figures
 from cluster.files import used_bytes
+from hexhub import membership
 from hexhub.backup.ownership import is_suspended
 from hexhub.backup.schedule import Schedule
 from hexhub.derived import node_state, table_scans
@@ -136,7 +137,7 @@ def _membership(hub: Hub) -> Iterator[Metric]:
     yield _gauge(
         "hexhub_node_former_member",
         "1 after this node left its cluster or was removed.",
-        hub.node.former_member,
+        membership.has_departed(hub.node),
     )
     states = GaugeMetricFamily("hexhub_node_state", "1 for this node's state.", labels=["state"])
     for each in node_state.NAMES:
@@ -264,11 +265,7 @@ def _raft(hub: Hub) -> Iterator[Metric]:
     yield _gauge("hexhub_raft_commit_index", "Last log entry committed.", state.commit)
     yield _gauge("hexhub_raft_term", "Current term.", state.term)
     # An inactive node may lead a hub of its own, which must not mask a missing leader.
-    current = (
-        ""
-        if hub.node.former_member or (hub.state.evidence and not hub.state.is_copy)
-        else state.role
-    )
+    current = "" if hub.state.is_outside_hub else state.role
     yield _gauge("hexhub_raft_is_leader", "1 if this node is the leader.", current == "leader")
     yield _gauge("hexhub_raft_has_quorum", "1 if the node has a quorum for writes.", state.quorum)
     role = GaugeMetricFamily("hexhub_raft_role", "1 for the role of this node.", labels=["role"])

@@ -13,7 +13,7 @@ import structlog
 
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
-from hexhub import __version__
+from hexhub import __version__, membership
 from hexhub.backup import copied_tables, scratch
 from hexhub.backup.restore import is_interrupted
 from hexhub.clock import SYSTEM_CLOCK, Clock
@@ -472,7 +472,7 @@ async def _last_flush(hub: Hub) -> None:
 
 async def _caught_up(node: Node) -> None:
     """Catch up before serving requests. Without a quorum, continue with the local state."""
-    if node.removed:
+    if membership.was_removed(node):
         return
     with suppress(ClusterError):
         await node.wait_until_caught_up()

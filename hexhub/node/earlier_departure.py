@@ -5,8 +5,8 @@ from __future__ import annotations
 import structlog
 
 from cluster import Node
+from hexhub import empty_node
 from hexhub.backup import copied_tables
-from hexhub.schema import Key, Package
 
 
 def record(node: Node) -> None:
@@ -15,8 +15,7 @@ def record(node: Node) -> None:
         return
     alone = len(node.members()) == 1
     with node.store.view() as view:
-        # Users and organizations prove no use: the environment and hub.yaml create them.
-        used = any(view.scan(Package)) or any(view.scan(Key))
+        used = empty_node.has_client_data(view)
     try:
         if alone:
             # The files that it cached in its old cluster's storage do not make it the owner.

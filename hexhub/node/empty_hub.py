@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
+from hexhub import empty_node
 from hexhub.backup import copied_tables
 from hexhub.config import Config
-from hexhub.domain.operations import empty_node
 from hexhub.hub import Hub
-from hexhub.schema import Release
 from hexhub.sites.shared import takeovers
 from hexhub.task_runner import Task
 
@@ -26,7 +25,7 @@ def tasks(hub: Hub, config: Config) -> Iterator[Task]:
 async def join_restored_hub(hub: Hub) -> None:
     """Set this node's tables aside if its hub is empty, and a restored hub replaces it."""
     node = hub.node
-    if node.suspended or not _is_empty(hub):
+    if hub.state.suspension or not _may_discard_tables(hub):
         return
     with hub.store.view() as view:
         unused = empty_node.is_blank(view)
@@ -38,12 +37,12 @@ async def join_restored_hub(hub: Hub) -> None:
     if not (replaceable or absent):
         return
     for name, address in (await node.find_restored_peers()).items():
-        if (replaceable or name in absent) and _is_empty(hub):
+        if (replaceable or name in absent) and _may_discard_tables(hub):
             await hub.files.collector.ownership.dissolve()
             await node.resynchronize(REASON, address, abandon=True)
             return
 
 
-def _is_empty(hub: Hub) -> bool:
+def _may_discard_tables(hub: Hub) -> bool:
     with hub.store.view() as view:
-        return next(view.scan(Release), None) is None and not copied_tables.is_copy(hub.node)
+        return not (empty_node.has_releases(view) or copied_tables.is_copy(hub.node))

@@ -9,6 +9,7 @@ from pathlib import Path
 import structlog
 
 from cluster import ClusterError, TooLarge, View
+from hexhub import membership
 from hexhub.config import hub_config_files
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import applied_files, batches
@@ -55,7 +56,7 @@ class _Watcher:
 
     async def poll(self) -> None:
         path, reloads = self._hub.config_file.path, self._hub.config_file.reloads
-        if path is None or self._hub.node.former_member:
+        if path is None or not membership.is_member(self._hub.node):
             return
         stamp = await asyncio.to_thread(hub_config_files.stat_files, path)
         # A changed file is read once it is the same in two polls: a writer may still be active.

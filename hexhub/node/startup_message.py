@@ -22,9 +22,9 @@ def print_banner(config: Config, hub: Hub) -> None:
     with hub.store.view() as view:
         needs_administrator = not users.administrators(view)
     print(f"HexHub {__version__} is running at {hub.url}")
-    state, evidence = hub.state.current, hub.state.evidence
-    if evidence is not None and evidence.kind == "setting":
-        print(f"This node is joining {evidence.subject}. Check with `hexhub cluster status`.")
+    state = hub.state.current
+    if target := hub.state.join_target:
+        print(f"This node is joining {target}. Check with `hexhub cluster status`.")
     elif not hub.state.is_active:
         limit = "serves only reads" if hub.state.serves_reads else "does not serve clients"
         print(f"This node {limit}: {state.reason}. Next step: {state.next_step}.")

@@ -17,11 +17,12 @@ from datetime import datetime
 import msgspec
 
 from cluster import OtherCluster
+from hexhub import empty_node
 from hexhub.backup import copied_tables
 from hexhub.config import Config
 from hexhub.derived.node_state import Evidence, Kind
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.operations import copied_hubs, empty_node
+from hexhub.domain.operations import copied_hubs
 from hexhub.errors import HubError
 from hexhub.hub import Hub
 from hexhub.sites.shared import cluster_members, takeovers
@@ -183,11 +184,11 @@ class StateWatcher:
         has_releases = self._hub.files.collector.ownership.rule.has_releases()
         return not has_releases and self._is_alone() and self._began_by_default()
 
-    def _is_empty(self) -> bool:
+    def _is_unused_and_alone(self) -> bool:
         return self._is_alone() and self._is_unused()
 
     def _told_to_join(self) -> Evidence | None:
-        if self._target is None or not self._is_empty():
+        if self._target is None or not self._is_unused_and_alone():
             return None
         return self._evidence("setting", self._target)
 
@@ -199,7 +200,7 @@ class StateWatcher:
                 is_hub = other.members > 1 or _decode(other).is_in_use
                 # While its peers were down, it may have cached a file or created an administrator.
                 is_replacement = other.lists_this_node and self._may_have_lost_volume()
-                if is_replacement or (is_hub and self._is_empty()):
+                if is_replacement or (is_hub and self._is_unused_and_alone()):
                     return self._evidence("peer", str(other.peer))
         for location, status in takeovers.locations(self._hub).items():
             is_foreign = status.state == "foreign" and status.needs_restore and self._is_unused()
@@ -214,7 +215,7 @@ class StateWatcher:
         if evidence.subject.partition("@")[0] == self._hub.node.settings.name:
             self._state.join_error = "that is this node, whose volume may have been lost"
             return
-        if not self._is_empty():
+        if not self._is_unused_and_alone():
             self._state.join_error = "it has data by now, which only `hexhub cluster join` discards"
             return
         try:

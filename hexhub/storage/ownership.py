@@ -26,9 +26,9 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, Node, markers
+from hexhub import empty_node, membership
 from hexhub.clock import Clock
 from hexhub.errors import StateConflict, Unavailable
-from hexhub.schema import Release
 from hexhub.storage import owner_queries
 from hexhub.storage.fence import Destination, Fence, used_since
 from hexhub.storage.ledger import Kind
@@ -133,13 +133,12 @@ class Rule:
 
     def is_member(self) -> bool:
         """Whether this node still belongs to the cluster."""
-        node = self.node
-        return not (node.removed or node.former_member or node.suspended or node.superseded)
+        return membership.is_member(self.node)
 
     def has_releases(self) -> bool:
         """Whether the hub hosts a release."""
         with self.node.store.view() as view:
-            return next(view.scan(Release), None) is not None
+            return empty_node.has_releases(view)
 
     def replaced_clusters(self) -> set[str]:
         """The clusters whose data this one has inherited."""

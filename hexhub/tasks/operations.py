@@ -17,6 +17,7 @@ import msgspec
 import structlog
 
 from cluster import ClusterError, Conflict, TooLarge, Transaction
+from hexhub import membership
 from hexhub.clock import Clock
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
@@ -217,7 +218,7 @@ class Operations:
             with self.store.view() as view:
                 # A leader of an earlier release resumes nothing.
                 is_responsible = node.leading or not cluster_version.all_members_run(view, "0.4.0")
-            if is_responsible and not node.former_member:
+            if is_responsible and membership.is_member(node):
                 await self.resume()
 
         return Task("operations", step, RESUME_EVERY_S)

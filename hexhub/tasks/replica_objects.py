@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster import Node
+from hexhub import membership
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.errors import NotFound, Unavailable
@@ -57,7 +58,7 @@ async def evict(storage: Storage, cache: ReplicaCache, size_max: int | None) -> 
 async def sweep(node: Node, cache: ReplicaCache, timings: Timings) -> None:
     """Delete the cached objects that no row references."""
     # Tables that were set aside may reference objects whose last copy is in this cache.
-    if cache.size and not (node.cut_off or node.former_member or node.set_aside()):
+    if cache.size and membership.is_member(node) and not (node.cut_off or node.set_aside()):
         await node.store.barrier()  # stale tables lack the newest references
         referenced = await table_scans.referenced_objects(
             node.store, settle_s=timings.scan_settle_s
@@ -69,7 +70,7 @@ async def remove_former_cache(
     node: Node, storage: Storage, spool: Spool, folder: Path, clock: Clock
 ) -> None:
     """Delete a former replica's cache, after storing the objects whose last copy it holds."""
-    if node.former_member or not await asyncio.to_thread(folder.exists):
+    if not membership.is_member(node) or not await asyncio.to_thread(folder.exists):
         return
     await node.store.barrier()  # stale tables lack the newest references
     settle_s = clock.timings.scan_settle_s

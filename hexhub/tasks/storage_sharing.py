@@ -18,6 +18,7 @@ from typing import Literal, TypeAlias
 import structlog
 
 from cluster import Change, ClusterError, Member, Node
+from hexhub import membership
 from hexhub.clock import Clock
 from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
@@ -311,7 +312,7 @@ class StorageSharing:
     async def _record_location(self) -> None:
         """Make this voter established, once its storage is known to be the cluster's."""
         node = self._node
-        if node.replica or node.former_member or not node.lease_valid():
+        if node.replica or not membership.is_member(node) or not node.lease_valid():
             return
         groups = self._groups(self.migration)
         if groups.recorded.get(self._me) == groups.location or self.problem():

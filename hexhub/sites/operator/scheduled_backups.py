@@ -91,7 +91,7 @@ async def claim_backups(call: Call, *, dry_run: bool, force: bool) -> object:
     source = hub.backup_source()
     cluster = hub.node.status().cluster
     await hub.store.barrier()  # a partitioned node may have been removed from its cluster
-    if not hub.node.superseded:
+    if not hub.state.is_superseded:
         schedule.ownership(source).require_member()
     try:
         before = await schedule.read_ownership(source)

@@ -10,6 +10,7 @@ import msgspec
 from aiohttp.web import StreamResponse
 
 from cluster import ClusterError
+from hexhub import membership
 from hexhub.derived import table_scans
 from hexhub.errors import BadRequest, HubError, StateConflict, Unavailable
 from hexhub.http.blobs import Streamed
@@ -123,7 +124,7 @@ async def claim(call: Call, *, dry_run: bool, force: bool) -> object:
     before = await ownership.refresh()
     displaced = before.displaced(ownership.cluster)
     if not dry_run:
-        if not hub.node.superseded:
+        if not hub.state.is_superseded:
             ownership.require_member()
         require_claimable(before, "the storage", force=force)
         # Recorded first: a claim allows deletion, so it must never take effect without a record.
@@ -193,7 +194,7 @@ async def cancel_migration(call: Call, *, force: bool) -> StreamResponse:
 
 
 def _migration(hub: Hub) -> StorageMigration:
-    if hub.files.migration is None or hub.node.former_member:
+    if hub.files.migration is None or membership.has_departed(hub.node):
         raise StateConflict("this node is not a cluster member: use `hexhub storage migrate`")
     if not hub.state.is_active:
         raise StateConflict(f"{hub.state.current.reason}: {hub.state.current.next_step}")

@@ -26,6 +26,7 @@ from typing import Literal, TypeAlias
 import structlog
 
 from cluster import ClusterError, DiskFull, DiskReadOnly, NoLeader, NotJoined, OutcomeUnknown
+from hexhub import membership
 from hexhub.domain.core import audit, cluster_version
 from hexhub.errors import NoResponse, NotFound, StateConflict, Unavailable
 from hexhub.hub import Hub
@@ -82,10 +83,10 @@ async def apply(hub: Hub, change: MemberChange) -> Outcome:
     outcome is unknown, or if the change was committed but step 5 failed.
     """
     node = hub.node
-    if node.suspended:  # the advice for a lost quorum would be wrong
-        raise Unavailable(f"nothing was changed, because this node is suspended: {node.suspended}")
+    if reason := hub.state.suspension:  # the advice for a lost quorum would be wrong
+        raise Unavailable(f"nothing was changed, because this node is suspended: {reason}")
     if change.action == "leave" and len(node.members()) == 1:
-        if node.former_member:
+        if membership.has_departed(node):
             raise StateConflict(
                 f"{change.name} has already left its cluster. Keep its data until `hexhub cluster "
                 "status --wait` succeeds on a member"
@@ -94,8 +95,9 @@ async def apply(hub: Hub, change: MemberChange) -> Outcome:
             f"{change.name} is the only member of its cluster, and holds the only copy of the hub: "
             "to move the hub, join another node first"
         )
+    is_outside = membership.was_removed(node) or node.members()[0].role == "joining"
     try:
-        if change.action == "leave" and (node.removed or node.members()[0].role == "joining"):
+        if change.action == "leave" and is_outside:
             await _commit(hub, change, None)  # it is not a member, and only archives its tables
             hub.reopen.set()
             return Outcome()

@@ -8,9 +8,9 @@ from contextlib import suppress
 import structlog
 
 from cluster import ClusterError, Member, Node, Status
+from hexhub import empty_node, membership
 from hexhub.derived.node_state import State
 from hexhub.domain.core import audit
-from hexhub.domain.operations import empty_node
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
 from hexhub.hub import Hub
 from hexhub.sites.shared import cluster_join_audit
@@ -52,7 +52,7 @@ def state(
             "version": seen.version,
             "disk_free": seen.disk_free,
             "removed": seen.removed,
-            "former_member": node.former_member,
+            "former_member": membership.has_departed(node),
             "state_reason": own.reason,
             "next_step": own.next_step,
             "drained": node.drained,
@@ -149,7 +149,8 @@ async def _join(
         raise Unavailable(f"{peer} is unreachable: {error or 'timed out'}") from error
     except ClusterError as error:
         raise StateConflict(str(error)) from error
-    if not (hub.node.removed or hub.node.superseded):  # else its cluster continues without it
+    cluster_continues = membership.was_removed(hub.node) or hub.state.is_superseded
+    if not cluster_continues:
         with suppress(OSError):  # garbage collection then stays disabled until a claim
             await hub.files.collector.ownership.dissolve()
     try:
@@ -167,7 +168,7 @@ def start_new_hub(hub: Hub) -> dict[str, object]:
     Raises StateConflict.
     """
     try:
-        if hub.node.former_member or hub.state.current.name != "unjoined":
+        if membership.has_departed(hub.node) or hub.state.current.name != "unjoined":
             hub.node.start_new_cluster()
         hub.state.start_separate_hub()
     except ClusterError as error:

@@ -6,6 +6,7 @@ import asyncio
 from contextlib import closing
 
 from cluster import NoLeader
+from hexhub import membership
 from hexhub.errors import Unavailable
 from hexhub.hub import Hub
 from hexhub.sites.shared import storage_sharing
@@ -37,7 +38,7 @@ async def check(hub: Hub, wait_s: float) -> dict[str, object]:
 async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
     """Raise Unavailable with the obstacle, or return the objects that no member stores."""
     node = hub.node
-    if node.former_member or node.members()[0].role == "joining":
+    if membership.has_departed(node) or node.members()[0].role == "joining":
         raise Unavailable(f"{node.settings.name} is not a cluster member")
     if not hub.state.serves_reads:
         raise Unavailable(hub.state.current.reason)

@@ -51,21 +51,19 @@ async def record_claim(hub: Hub, origin: Origin, action: str, details: dict[str,
 
     Raises StateConflict while the successor runs, because both would then serve clients.
     """
-    evidence, now = hub.state.evidence, hub.now()
+    now = hub.now()
     at = now
-    if evidence is not None and evidence.taken_over_at is not None:
+    if superseded_at := hub.state.superseded_at:
         if running := await hub.node.find_successors(SUCCESSOR_WAIT_S):
             raise StateConflict(
                 f"this hub was superseded by the one at {running[0].peer}, which is running: "
                 f"{hub.state.current.next_step}"
             )
-        at = max(now, evidence.taken_over_at + timedelta(seconds=1))  # its clock may be ahead
+        at = max(now, superseded_at + timedelta(seconds=1))  # its clock may be ahead
 
     def record(tx: Transaction) -> None:
         copied_hubs.record_claim(tx, origin, action, details, now)
         copied_hubs.record_takeover(tx, hub.state.cluster, at)
 
     await hub.store.transact(record)
-    hub.state.may_be_copy = False
-    if hub.node.superseded or hub.state.is_copy:
-        hub.state.record(None)
+    hub.state.record_takeover()

@@ -23,6 +23,7 @@ from tests.hexhub.storage.maintenance import (
 )
 from tests.hexhub.storage.test_ownership import SECRET, assert_collects, back_up, offline
 from tests.support import hex_upstream
+from tests.support.node import ROOT
 
 STATES = {"peer": "unjoined", "original": "copy", "successor": "superseded"}
 OUTGOING = {"email", "webhooks", "sso_rechecks", "mirror_poll", "mirror_refresh", "project_checks"}
@@ -249,3 +250,24 @@ async def test_a_removal_reports_files_that_it_cannot_delete(drill):
         await publish(other.hub, "cedar")
         await check_ownership(production)
         assert "not deleted yet" in (await production(*removal, "hexpm/birch")).err
+
+
+STATE_MODULES = {"membership.py", "derived/node_state.py", "node/state_watcher.py"}
+
+
+@pytest.mark.parametrize(
+    ("pattern", "owners"),
+    [
+        (r"\.(former_member|superseded|join_refusal|may_be_copy)\b", STATE_MODULES),
+        (r"node\.(removed|suspended)\b|state\.evidence\b", STATE_MODULES),
+        (r"\.(lacks_first_token|is_checked)\b", {"derived/node_state.py", "storage/fence.py"}),
+        (r"(next|any)\(view\.scan\((Release|Package|Key)\)[,)]", {"empty_node.py"}),
+    ],
+)
+def test_other_files_ask_named_questions(pattern, owners):
+    source = ROOT / "hexhub"
+    files = (*source.rglob("*.py"), *source.rglob("*.html"))
+    readers = {
+        str(each.relative_to(source)) for each in files if re.search(pattern, each.read_text())
+    }
+    assert readers <= owners
