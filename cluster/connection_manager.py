@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -87,7 +87,10 @@ class ConnectionManager:
         book: AddressBook,
         discovery: Discovery | None,
         admit: Callable[[Hello], bool],
+        confirm_move: Callable[[str, Address], Awaitable[bool]] | None = None,
     ) -> None:
+        """`confirm_move` verifies a discovered address, if discovery can also find clones."""
+        self._confirm_move = confirm_move
         self._raft = raft
         self._streams = streams
         self._book = book
@@ -149,8 +152,14 @@ class ConnectionManager:
 
     async def _dial(self, member: str, attempt: _Reconnect) -> None:
         for address in await self._candidate_addresses(member, attempt.failures):
+            known = self._book.addresses.get(member)
+            confirm = None if address == known else self._confirm_move
+            if confirm and known and not await confirm(member, address):
+                continue
+            if confirm and self._raft.has_wire(member):
+                return  # it has connected meanwhile
             try:
-                link = await self._streams.dial(address, RAFT)
+                link = await self._streams.dial(address, RAFT, may_suspend=confirm is None)
             except (OSError, TimeoutError, LinkRefused) as error:
                 log.debug("%s at %s:%d: %s", member, *address, error)
                 continue

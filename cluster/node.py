@@ -23,6 +23,7 @@ from cluster import (
     resync,
     roles,
 )
+from cluster.announcements import Announcements, update_former_addresses
 from cluster.configuration import EXPIRE, FORGET, REMOVE, MemberChange, name_of
 from cluster.connection_manager import ADDRESSES, POLL_SECONDS, AddressBook, ConnectionManager
 from cluster.discovery import Peer
@@ -842,7 +843,9 @@ class Node:
         self.integrity.attach(opened.state, opened.snapshots, self._streams)
         opened.snapshots.addresses = lambda: dict(self._book.addresses)
         for change in opened.journal.changes.values():
-            if change.kind == REMOVE or change.member in raft.members:
+            # The address book is newer than the log: a member may have moved since it joined.
+            is_unlisted = change.member in raft.members - self._book.addresses.keys()
+            if change.kind == REMOVE or is_unlisted:
                 self._on_members(change)
         former = markers.read(settings.directory, markers.FORMER_MEMBER)
         self.removed = former == raft.member or (self.removed and not raft.standing)
@@ -861,8 +864,15 @@ class Node:
                 found.yield_identity(copy)
             else:
                 self._book.update({raft.member: self._at})
+            earlier = update_former_addresses(settings.directory, former_address, self._at)
+            announcements = Announcements(raft, self._require_membership(), self._book, earlier)
             self._mesh = ConnectionManager(
-                raft, self._streams, self._book, settings.discovery, self._versions.admit
+                raft,
+                self._streams,
+                self._book,
+                settings.discovery,
+                self._versions.admit,
+                announcements.confirm_move if settings.discovers_other_clusters else None,
             )
             self._spawn(self._mesh.run())
         raft.start()
@@ -984,10 +994,13 @@ class Node:
                 peer, peer_state = await self._require_membership().query_state(
                     address, raft.applied
                 )
+                is_trusted = resync.may_follow(self.settings, self._book, address)
+                if peer.member in raft.members and not is_trusted:
+                    continue  # it may be a clone; the connection manager follows a move
                 ours = peer.cluster == raft.journal.identity.cluster
                 cluster_responds |= ours and peer.member not in raft.replicas | {raft.member}
                 if raft.replica and raft.journal.identity.cluster in peer.ancestors:
-                    if resync.may_follow(self.settings, self._book, address):
+                    if is_trusted:
                         successor = address
                     continue
                 if ours and raft.replica and not peer_state.out and self._mesh is not None:

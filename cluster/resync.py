@@ -66,7 +66,7 @@ def is_unrelated_restore(peer: Hello, cluster: str) -> bool:
 
 
 def may_follow(settings: NodeSettings, book: AddressBook, address: Address) -> bool:
-    """Whether a restored cluster at this address is meant to replace a replica's own."""
+    """Whether the operator or a member named this address. Any other may be a staging copy's."""
     return not settings.discovers_other_clusters or address in book.addresses.values()
 
 
@@ -133,8 +133,11 @@ async def copy_from_leader(
                 peer, _ = await membership.query_state(address)
             except (ClusterError, OSError, TimeoutError):
                 continue
-            switches = peer.cluster != pending.identity.cluster and not pending.abandon
-            if not pending.accepts(peer) or (switches and not may_follow(settings, book, address)):
+            switches = peer.cluster != pending.identity.cluster
+            may_be_copy = (switches or peer.member in book.addresses) and not pending.abandon
+            if not pending.accepts(peer) or (
+                may_be_copy and not may_follow(settings, book, address)
+            ):
                 continue
             try:
                 addresses = await membership.fetch(address, settings.room, replica=pending.replica)

@@ -60,7 +60,8 @@ class NodeSettings:
     """While this node leads, it removes replicas that are unreachable for this long; 0: never."""
     discovers_other_clusters: bool = False
     """Whether `discovery` also returns unrelated nodes, as mDNS does. A replica then never follows a
-    restored cluster that it finds there, which may be a staging copy."""
+    restored cluster that it finds there, which may be a staging copy, and a member's new address
+    needs confirmation (see announcements.py)."""
 
     def room(self, size: int = 0) -> bool:
         """Whether this many bytes can be written without touching the reserve."""

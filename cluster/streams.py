@@ -148,8 +148,11 @@ class Streams:
         finally:
             link.close()
 
-    async def dial(self, target: str | Address, service: str) -> Link:
-        """Open an authenticated connection to a service. The caller closes it."""
+    async def dial(self, target: str | Address, service: str, *, may_suspend: bool = True) -> Link:
+        """Open an authenticated connection to a service. The caller closes it.
+
+        Without `may_suspend`, the peer's claim that this node is a duplicate has no effect.
+        """
         address = self._resolve(target) if isinstance(target, str) else target
         if address is None:
             raise LinkRefused(f"no member is called {target}")
@@ -159,7 +162,7 @@ class Streams:
             link = await self._dial(address, service)
         except LinkRefused as error:
             self._note_refusal(address, str(error), service)
-            if isinstance(error, DuplicateRefused):
+            if may_suspend and isinstance(error, DuplicateRefused):
                 self.on_duplicate()
             raise
         except (OSError, TimeoutError):
