@@ -613,6 +613,11 @@ class Node:
             raise NotJoined(f"{self.settings.name} is the only member of its cluster")
         await self._require_membership().transfer(name and self._member_name(name))
 
+    @property
+    def member_name(self) -> str:
+        """The name by which the other members know this node."""
+        return self._member_name(self.settings.name)
+
     def _member_name(self, name: str) -> str:
         """The name by which the cluster knows a node. Older releases let a member change its own."""
         if name != self.settings.name or self._opened is None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from cluster import recovery
@@ -12,7 +14,9 @@ from cluster.handshake import Address
 from cluster.lock import hold_lock
 from cluster.migrate import check_schema_supported
 from cluster.plan import Plan, plan as build_plan
+from cluster.settings import NodeSettings
 from cluster.table import Schema
+from cluster.view import View
 
 
 def restore(directory: Path, snapshot: Path, *, name: str) -> int:
@@ -55,6 +59,18 @@ def replicas_on_disk(directory: Path) -> tuple[str, ...]:
     """The names of the replicas among `members_on_disk`. Raises Damaged or DataInUse."""
     with hold_lock(directory):
         return tuple(sorted(map(name_of, recovery.read_configuration(directory).replicas)))
+
+
+@contextmanager
+def view_on_disk(settings: NodeSettings, schema: Schema) -> Iterator[View]:
+    """Read a stopped member's committed rows, without a migration. Raises Damaged or DataInUse."""
+    with hold_lock(settings.directory):
+        opened = recovery.reconcile(
+            settings.directory, settings.name, map_size=settings.map_size, room=settings.room
+        )
+        with closing(opened), View(opened.state.read, schema) as view:
+            check_schema_supported(view.schema_number, schema)
+            yield view
 
 
 def addresses_on_disk(directory: Path) -> dict[str, Address]:

@@ -18,12 +18,14 @@ from hexhub.backup.schedule import Schedule
 from hexhub.backup.write import Source
 from hexhub.clock import Clock
 from hexhub.derived.audit_pages import AuditPages
+from hexhub.derived.cluster_settings import ClusterSettings
 from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.accounts import anonymous_access
 from hexhub.domain.auth.tokens import Mint
+from hexhub.domain.operations import member_settings
 from hexhub.domain.publishing import admission
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.formats import sealed
@@ -245,6 +247,7 @@ class Hub:
 
     node: Node
     state: NodeState
+    settings: ClusterSettings
     store: Store
     storage: Storage
     keys: HubKeys
@@ -388,11 +391,15 @@ class Hub:
             fingerprint=self.keys.fingerprint,
             clock=self.clock,
             access=self._describe_access,
+            longest_retention=self.settings.longest_retention,
         )
 
     def _describe_access(self) -> dict[str, str]:
-        sso = self.auth.sso.settings
-        return backup_access.describe(self.access_settings, sso.required_group if sso else None)
+        """A restore leaves one member, so it is compared with the strictest values of all."""
+        strictest = member_settings.strictest_values(
+            self.settings.published(), self.settings.member
+        )
+        return backup_access.describe(self.access_settings, None) | strictest
 
     def secret_hash(self, secret: str) -> str:
         """Return the keyed hash under which an API key or link token is stored."""

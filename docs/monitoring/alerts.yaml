@@ -162,6 +162,16 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} detected a copied member or replaced its tables: run hexhub doctor"}
+      - alert: HexHubStartedStale
+        expr: hexhub_node_started_stale{job="hexhub"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} started as a stale copy and sends no email or webhooks: if it is production, stop every copy and run hexhub takeover"}
+      - alert: HexHubSettingsDiffer
+        expr: hexhub_settings_conflicts{job="hexhub"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} reports members with different settings: run hexhub doctor"}
       - alert: HexHubNodeInactive
         expr: hexhub_node_state{job="hexhub", state=~"unjoined|copy|superseded"} == 1 unless ignoring (state) hexhub_node_former_member{job="hexhub"} == 1
         for: 10m

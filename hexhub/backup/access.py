@@ -9,17 +9,9 @@ import ipaddress
 from collections.abc import Mapping
 from typing import Protocol
 
-Network = ipaddress.IPv4Network | ipaddress.IPv6Network
+from hexhub.formats.strictness import allows_more
 
-STRICTEST_FIRST = {
-    "ANONYMOUS_READ": ("false", "mirror", "true"),
-    "REGISTRATION": ("closed", "open"),
-    "BASIC_AUTH": ("false", "true"),
-    "PASSWORD_SIGN_IN": ("false", "true"),
-    "HEXHUB_REQUIRE_TWO_FACTOR": ("true", "false"),
-    "HEXHUB_ADMIN_API": ("false", "true"),
-    "SECRET_SCAN": ("block", "warn", "off"),
-}
+Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 class Settings(Protocol):
@@ -55,27 +47,5 @@ def describe(settings: Settings, required_group: str | None) -> dict[str, str]:
 def find_more_open(before: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
     """List the settings that now allow something that they refused before."""
     return [
-        name
-        for name, value in now.items()
-        if before.get(name, value) != value and _allows_more(name, before[name], value)
+        name for name, value in now.items() if allows_more(name, before.get(name, value), value)
     ]
-
-
-def _allows_more(name: str, before: str, now: str) -> bool:
-    if name in STRICTEST_FIRST:
-        order = STRICTEST_FIRST[name]
-        return before not in order or order.index(now) > order.index(before)
-    if name == "HEXHUB_METRICS":  # `token` and `loopback` each admit clients that the other refuses
-        return before != "open"
-    if name == "HEXHUB_ADMIN_NETWORKS" and before and now:
-        return not all(_is_covered(network, before) for network in now.split(","))
-    return bool(before)  # a restriction was removed or replaced
-
-
-def _is_covered(text: str, networks: str) -> bool:
-    network = ipaddress.ip_network(text)
-    try:
-        allowed = [ipaddress.ip_network(each) for each in networks.split(",")]
-    except ValueError:
-        return False
-    return any(network[0] in each and network[-1] in each for each in allowed)

@@ -1,9 +1,12 @@
-"""Selects the voter that creates scheduled backups, because not every voter may have the settings."""
+"""Records which voters have the backup settings, for `derived/assignment.py`.
+
+Unlike the members' published settings, this record outlasts a voter, and release 0.5.0 reads it.
+"""
 
 from __future__ import annotations
 
 from cluster import Node
-from hexhub import membership
+from hexhub.derived import assignment
 from hexhub.domain.operations import backups
 from hexhub.task_runner import Task
 
@@ -39,21 +42,10 @@ def voters_with_settings(node: Node) -> list[str]:
     return sorted(each.name for each in node.voters() if configured.get(each.name))
 
 
-def _assignee(node: Node, configured: dict[str, bool]) -> str | None:
-    """The leader, unless it is known to lack the settings. A release before 0.5.0 records nothing."""
-    voters = [each for each in node.voters() if each.reachable]
-    leader = next((each.name for each in voters if each.role == "leader"), None)
-    if leader is None or configured.get(leader, True):
-        return leader
-    return min((each.name for each in voters if configured.get(each.name)), default=None)
-
-
 def is_assigned(node: Node) -> bool:
     """Whether this node, which has the backup settings, creates the backups that are due."""
-    if node.leading:
-        return membership.is_member(node)
-    # With a lease, this node has every acknowledged write.
-    return node.lease_valid() and _assignee(node, _configured(node)) == node.settings.name
+    own = {node.settings.name: True} if node.leading else {}  # it may not be recorded yet
+    return assignment.is_assigned(node, _configured(node) | own)
 
 
 def is_unassigned(node: Node, *, has_settings: bool) -> bool:
@@ -62,4 +54,6 @@ def is_unassigned(node: Node, *, has_settings: bool) -> bool:
     if not node.replica:
         configured[node.settings.name] = has_settings
     is_scheduled = any(configured.values())
-    return is_scheduled and node.lease_valid() and _assignee(node, configured) is None
+    return (
+        is_scheduled and node.lease_valid() and assignment.find_assignee(node, configured) is None
+    )

@@ -41,7 +41,7 @@ def _record(tx: Transaction, now: datetime) -> None:
 def awaits_takeover(node: Node) -> bool:
     """Whether the tables were copied, and no takeover has followed."""
     with node.store.view() as view:
-        is_recorded = copied_hubs.copied_at(view) is not None
+        is_recorded = copied_hubs.restored_at(view) is not None
     return is_recorded or (node.settings.directory / NAME).exists()
 
 

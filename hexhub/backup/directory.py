@@ -8,6 +8,7 @@ from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
+from cluster import Node
 from cluster.files import rename_durably
 from hexhub.backup import Progress, catalog, ignore_progress, read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
@@ -19,6 +20,9 @@ from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import NotFound
 from hexhub.storage import ownership
 from hexhub.storage.fence import Destination
+
+MEMBER = "member-"
+"""Each voter that uses the directory has a marker. Paths do not reveal whether it is shared."""
 
 
 @dataclass(kw_only=True)
@@ -54,6 +58,17 @@ class DirectorySchedule(Schedule):
             await ownership.write_claim(destination, guard.rule.marker())
             return await guard.check(destination)
         return status
+
+    async def _register_member(self, destination: Destination, node: Node) -> None:
+        marker = MEMBER + node.member_name
+        if node.clustered and await destination.read_marker(marker) is None:
+            await destination.write_marker(marker, b"")
+
+    async def _retention(self, folder: BackupFolder, source: write.Source) -> int:
+        """The longest retention of the voters that share this directory."""
+        markers = await folder.list_markers()
+        members = [each.removeprefix(MEMBER) for each in markers if each.startswith(MEMBER)]
+        return max(self.keep, source.longest_retention(members))
 
     async def _is_ours(self, source: write.Source) -> bool:
         """Whether this cluster is the last one that used the unmarked directory."""
@@ -131,7 +146,8 @@ class DirectorySchedule(Schedule):
         complete = [each for each in entries if each.complete]
         # `last` is not the newest in log order after a rollback under an older release.
         last = self.last and self.last.replace(microsecond=0)
-        for old in entries[: -self.keep]:
+        keep = await self._retention(folder, source)
+        for old in entries[:-keep]:
             if old not in complete[-1:] and old.at != last:
                 await asyncio.to_thread((self.folder / old.name).unlink, missing_ok=True)
 

@@ -12,7 +12,7 @@ from typing import ClassVar
 
 import structlog
 
-from cluster import ClusterError
+from cluster import ClusterError, Node
 from hexhub.backup import Progress, assignment, ignore_progress
 from hexhub.backup.catalog import Entry
 from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem
@@ -89,6 +89,10 @@ class Schedule(ABC):
         """The clusters whose backups a claim must take over, besides those in the markers."""
         return set()
 
+    async def _register_member(self, destination: Destination, node: Node) -> None:
+        """Record that this voter uses the destination, if the other voters cannot know that."""
+        return
+
     async def _check_ownership(self, destination: Destination, source: Source) -> Status:
         return await self.ownership(source).check(destination)
 
@@ -140,6 +144,10 @@ class Schedule(ABC):
                 async with self._open_briefly() as destination:
                     status = await self._check_ownership(destination, source())
                     await ownership.rule.renew(destination, status)
+                    # An empty node that has yet to join must leave the destination untouched.
+                    is_joined = status.state == "empty" and len(node.members()) > 1
+                    if status.state == "owned" or is_joined:
+                        await self._register_member(destination, node)
 
         return ownership.rule.fence.task("backup_ownership", step, self.token_pause_s)
 

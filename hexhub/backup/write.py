@@ -8,7 +8,7 @@ import os
 import secrets
 import tarfile
 import zlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import datetime
@@ -58,6 +58,8 @@ class Source:
     clock: Clock
     access: Callable[[], dict[str, str]]
     """Returns the current access settings, which a reload can change."""
+    longest_retention: Callable[[Collection[str]], int]
+    """Returns the highest HEXHUB_BACKUP_KEEP of the named voters."""
 
     def now(self) -> datetime:
         """The current time."""

@@ -32,6 +32,7 @@ class Setting:
     default: str
     unit: str
     meaning: str
+    scope: str
 
 
 def load(
@@ -204,4 +205,6 @@ def _described(name: str, about: Declaration, config: Config) -> Setting:
     shown = STARS if about.secret and value is not None else format_value(value)
     written = about.variable_name(name)
     source = config.sources[name]
-    return Setting(written, shown, source, about.default_text, about.unit, about.meaning)
+    return Setting(
+        written, shown, source, about.default_text, about.unit, about.meaning, about.scope
+    )

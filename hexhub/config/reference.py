@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hexhub.config.settings import Declaration, declared
 from hexhub.config.sources import PREFIX
+from hexhub.formats.strictness import INHERITED
 
 BEGIN = "<!-- settings: printed by `hexhub config reference` -->"
 
@@ -23,7 +24,7 @@ ESSENTIAL = ("url", "behind_proxy", "backup_dir", "anonymous_read")
 
 # Declared first only because the defaults of other settings depend on it.
 _LISTED_LAST = "hex_test_mode"
-_HEAD = ("| Setting | Default | Description | Applied by |", "|---|---|---|---|")
+_HEAD = ("| Setting | Default | Description | Applied by | Scope |", "|---|---|---|---|---|")
 
 
 def reference() -> str:
@@ -62,7 +63,8 @@ def _render_row(name: str, setting: Declaration) -> str:
     default = _escape(setting.default_text or "none")
     unit = f" ({setting.unit})" if setting.unit else ""
     applied = "reload" if setting.live else "restart"
-    return f"| {', '.join(names)} | {default}{unit} | {_escape(setting.meaning)} | {applied} |"
+    scope = setting.scope + (", inherited" if setting.variable_name(name) in INHERITED else "")
+    return f"| {', '.join(names)} | {default}{unit} | {_escape(setting.meaning)} | {applied} | {scope} |"
 
 
 def _escape(text: str) -> str:

@@ -17,6 +17,7 @@ import structlog
 
 from cluster import Node, markers
 from hexhub.domain.operations import copied_hubs
+from hexhub.storage.fence import Fence
 from hexhub.task_runner import Task
 
 Name: TypeAlias = Literal["active", "unjoined", "copy", "superseded", "suspended"]
@@ -67,6 +68,8 @@ class NodeState:
         """Why the last attempt to follow CLUSTER_JOIN failed."""
         self.joining = asyncio.Lock()
         """An operator's join and the one for CLUSTER_JOIN would copy into the same directory."""
+        self.fences: list[Fence] = []
+        """The fences of the storage and the backup destination."""
         self._apply(self._read())
 
     @property
@@ -110,6 +113,20 @@ class NodeState:
         """The member in CLUSTER_JOIN, while this node has yet to join it."""
         evidence = self.evidence
         return evidence.subject if evidence and evidence.kind == "setting" else None
+
+    @property
+    def started_stale(self) -> bool:
+        """Whether this node started on a snapshot of a hub that had moved on, until a takeover.
+
+        A hub that becomes stale while it runs is the original, which a clone must not silence.
+        The result is meaningful only on a member that has caught up.
+        """
+        return any(fence.lacks_first_token() for fence in self.fences)
+
+    @property
+    def is_checking_staleness(self) -> bool:
+        """Whether `started_stale` is still unknown, which lasts for seconds at most."""
+        return not all(fence.is_checked for fence in self.fences)
 
     def allows(self, task: Task) -> bool:
         """Whether a background task may run in this state."""

@@ -1,6 +1,6 @@
 """Background delivery of queued email.
 
-Only the leader sends. It claims each message in the store first, so that a leadership change
+Only one voter sends. It claims each message in the store first, so that a leadership change
 does not cause a duplicate.
 """
 

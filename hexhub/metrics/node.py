@@ -143,6 +143,16 @@ def _membership(hub: Hub) -> Iterator[Metric]:
     for each in node_state.NAMES:
         states.add_metric([each], float(each == hub.state.current.name))
     yield states
+    yield _gauge(
+        "hexhub_node_started_stale",
+        "1 while this node holds back email and webhooks, because it started as a stale copy.",
+        hub.node.lease_valid() and hub.state.started_stale,
+    )
+    yield _gauge(
+        "hexhub_settings_conflicts",
+        "Settings whose effective values differ between members, except deliberately.",
+        sum(each.kind == "conflict" for each in hub.settings.differences()),
+    )
     if hub.backups is not None:
         yield _gauge(
             "hexhub_backup_suspended",

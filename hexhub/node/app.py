@@ -19,6 +19,7 @@ from hexhub.backup.restore import is_interrupted
 from hexhub.clock import SYSTEM_CLOCK, Clock
 from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
+from hexhub.derived.cluster_settings import ClusterSettings
 from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.node_state import NodeState
@@ -65,9 +66,10 @@ from hexhub.node.components import (
     open_member_storage,
     open_provider,
 )
+from hexhub.node.local_settings import LocalSettings
 from hexhub.node.mirrors import MirrorServices, open_mirrors, refetch
 from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
-from hexhub.node.reloading import SettingsReloader, access_settings_of
+from hexhub.node.reloading import SettingsReloader, follow_cluster
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.passwords import Passwords
 from hexhub.repositories.filtered import FilteredRepositories
@@ -238,6 +240,9 @@ async def open_hub(
         hub = Hub(
             node=node,
             state=state,
+            settings=ClusterSettings(
+                node, LocalSettings(config, node.member_name, hashing_key), clock
+            ),
             store=store,
             storage=files.storage,
             keys=HubKeys(
@@ -304,7 +309,6 @@ async def open_hub(
             offline=config.offline,
             replica_max_stale_s=config.replica_max_stale,
             webhook_hosts=frozenset(host.lower() for host in config.hook_hosts),
-            access_settings=access_settings_of(config),
             branding=branding.read(config),
             config_file=HubConfigFile(path=config.apply, prune=config.apply_prune),
             reload=None if reloading is None else reloading.reload,
@@ -314,7 +318,12 @@ async def open_hub(
             reopen=node.reopen_requested,
             clock=clock,
         )
+        follow_cluster(config, hub)
+        state.fences.append(ownership.rule.fence)
+        if hub.backups is not None:
+            state.fences.append(hub.backups.ownership(hub.backup_source()).rule.fence)
         if linked:
+            await hub.settings.try_publish()
             await StateWatcher(hub, config).check_at_startup()
         await _start_services(stack, config, hub)
         if reloading is not None:

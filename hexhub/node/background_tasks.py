@@ -11,7 +11,14 @@ from hexhub.backup import assignment
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
-from hexhub.node import empty_hub, hub_config_watcher, saved_lists, startup_message, storage_tasks
+from hexhub.node import (
+    empty_hub,
+    hub_config_watcher,
+    outbound_tasks,
+    saved_lists,
+    startup_message,
+    storage_tasks,
+)
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.sites.shared import cluster_join_audit, hub_config
 from hexhub.task_runner import Task
@@ -41,6 +48,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     """Every task that this node's configuration requires."""
     store, now = hub.store, hub.now
     yield StateWatcher(hub, config).task()
+    yield hub.settings.task()
     yield Task("cache_warmup", partial(_warm_caches, hub), None)
     yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
     yield hub.counters.task()
@@ -64,15 +72,16 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield expiring_keys.task(store, now)
     yield retention.task(hub.jobs.operations, now)
     yield hub.jobs.operations.task(hub.node)
-    yield hub.sender.task()
+    yield outbound_tasks.assign_email(hub, hub.sender.task())
     yield hub.sender.cleanup_task()
-    yield sso_rechecks.task(store, hub.auth.sso, hub.keys.root, now)
+    rechecks = sso_rechecks.task(store, hub.auth.sso, hub.keys.root, now)
+    yield outbound_tasks.assign_rechecks(hub, rechecks)
     yield sso_group_roles.task(store, hub.auth.sso, now)
     yield hub.auth.sso.failures.task(hub.node)
     yield from ProjectChecks(hub.node, lambda: hub.lock_check, hub.clock).tasks()
     yield missing_administrators.task(store, config.admin_email, now)
     webhooks = _hook_sender(hub, config)
-    yield webhooks.task()
+    yield outbound_tasks.assign_webhooks(hub, webhooks.task())
     yield webhooks.cleanup_task()
     yield hub_config_watcher.task(hub, shared=config.apply_shared)
     yield hub_config.task(hub)
@@ -80,9 +89,8 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield from empty_hub.tasks(hub, config)
     yield from storage_tasks.configured(hub, config)
     if config.advisories_url is not None and not config.offline:
-        yield AdvisoryFeed(
-            hub.node, config.advisories_url, now, config.upstream_ca_file, hub.url
-        ).task()
+        feed = AdvisoryFeed(hub.node, config.advisories_url, now, config.upstream_ca_file, hub.url)
+        yield outbound_tasks.assign_advisories(hub, feed.task())
     if hub.node.clustered:
         streams, members = hub.node.streams, hub.node.members
         yield LimitExchange(streams, config.node_name, members, hub.limits).task()

@@ -7,16 +7,20 @@ clears the response cache.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 
 import structlog
 
-from hexhub.config import Config, check_listening, declared
+from hexhub.config import DEFAULT, Config, check_listening, declared
+from hexhub.domain.operations.member_settings import EffectiveValue
 from hexhub.errors import CannotStart
+from hexhub.formats.strictness import INHERITED
 from hexhub.hub import AccessSettings, Hub, ReloadResult
 from hexhub.node import branding
 from hexhub.node.components import provider_settings
+from hexhub.node.local_settings import LocalSettings, with_inherited
 from hexhub.node.mirrors import upstream_settings
 from hexhub.storage.backends import layers_of, replica_cache_of
 from hexhub.telemetry import logs
@@ -45,7 +49,7 @@ def access_settings_of(config: Config) -> AccessSettings:
 
 
 class SettingsReloader:
-    """Holds and reloads a node's effective settings. `hub` is set while the node serves."""
+    """Holds and reloads a node's own settings. `hub` is set while the node serves."""
 
     def __init__(self, config: Config, again: ConfigLoader | None = None) -> None:
         """`again` rereads the settings from their original sources."""
@@ -59,17 +63,22 @@ class SettingsReloader:
         if self._again is None:
             raise CannotStart("this node cannot reload its settings")
         new = await asyncio.to_thread(self._again)
-        names = [name for name in declared() if getattr(new, name) != getattr(self.config, name)]
+        names = [name for name in declared() if _has_changed(name, self.config, new, self.hub)]
         live = [name for name in names if declared()[name].live]
-        config = replace(self.config, **{name: getattr(new, name) for name in live})
+        sources = {
+            name: (new if each.live else self.config).sources[name]
+            for name, each in declared().items()
+        }
+        config = replace(
+            self.config, sources=sources, **{name: getattr(new, name) for name in live}
+        )
         check_listening(config)
         self.config = config
         if live:
             logs.set_level(config.log_level)
-            if self.hub is not None:
-                apply(config, self.hub)
         if self.hub is not None:
-            self.hub.config_file.reconfigure(config.apply, prune=config.apply_prune)
+            apply(config, self.hub)
+            await self.hub.settings.try_publish()
         shown = {name: declared()[name].variable_name(name) for name in names}
         reloaded = ReloadResult(
             changed=[shown[name] for name in live],
@@ -91,6 +100,15 @@ class SettingsReloader:
             )
 
 
+def _has_changed(name: str, old: Config, new: Config, hub: Hub | None) -> bool:
+    """In a cluster, setting a default explicitly also counts, because it ends inheritance."""
+    if getattr(new, name) != getattr(old, name):
+        return True
+    has_peers = hub is not None and len(hub.node.members()) > 1
+    is_set_or_unset = (old.sources[name] == DEFAULT) != (new.sources[name] == DEFAULT)
+    return has_peers and is_set_or_unset and declared()[name].variable_name(name) in INHERITED
+
+
 def _log_result(reloaded: ReloadResult) -> None:
     log = structlog.get_logger()
     log.info("settings reloaded", changed=reloaded.changed)
@@ -100,16 +118,13 @@ def _log_result(reloaded: ReloadResult) -> None:
 
 def apply(config: Config, hub: Hub) -> None:
     """Apply the reloadable settings to a running hub."""
-    hub.access_settings.update_from(access_settings_of(config))
     hub.branding.update_from(branding.read(config))
     hub.config_file.reconfigure(config.apply, prune=config.apply_prune)
     hub.limits.adjust(config.rate_limits, config.behind_proxy)
     hub.sender.configure(config.smtp_url.reveal() if config.smtp_url else None, config.smtp_from)
-    hub.auth.sso.settings = provider_settings(config)
     if hub.backups is not None:
         phrase = config.backup_passphrase
         hub.backups.every = config.backup_every
-        hub.backups.keep = config.backup_keep
         hub.backups.passphrase = phrase.reveal() if phrase else None
     hub.registry.settings_override.configure(upstream_settings(config), config.mirror_quota)
     layers = layers_of(hub.storage)
@@ -117,5 +132,23 @@ def apply(config: Config, hub: Hub) -> None:
         layers.bucket.redirects = config.s3_redirect
     if layers.bucket_cache and replica_cache_of(hub.storage) is None:
         layers.bucket_cache.size_max = config.s3_cache_size
+    follow_cluster(config, hub)
+
+
+def follow_cluster(config: Config, hub: Hub) -> None:
+    """Apply the effective settings now, and whenever an inherited value changes."""
+    local = LocalSettings(config, hub.node.member_name, hub.keys.hashing_key)
+    hub.settings.configure(local, partial(_apply_effective, config, hub))
+
+
+def _apply_effective(local: Config, hub: Hub, inherited: Mapping[str, EffectiveValue]) -> None:
+    config = with_inherited(local, inherited)
+    hub.access_settings.update_from(access_settings_of(config))
+    provider = provider_settings(config)
+    if provider is not None and hub.settings.is_group_disputed:
+        provider = replace(provider, is_group_disputed=True)
+    hub.auth.sso.settings = provider
+    if hub.backups is not None:
+        hub.backups.keep = config.backup_keep
     # Responses may have been cached under more permissive access settings.
     hub.topics.invalidate_all()

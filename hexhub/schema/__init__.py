@@ -47,7 +47,14 @@ from hexhub.schema.mirror import (
     RetainedFlags,
     UpstreamRemoval,
 )
-from hexhub.schema.operations import KnownNetwork, Mail, Setting, ShortUrl
+from hexhub.schema.operations import (
+    KnownNetwork,
+    LocalValue,
+    Mail,
+    MemberSettings,
+    Setting,
+    ShortUrl,
+)
 from hexhub.schema.packages import (
     Owner,
     Package,
@@ -140,8 +147,10 @@ __all__ = [
     "KeyUse",
     "KnownNetwork",
     "Link",
+    "LocalValue",
     "LockChange",
     "Mail",
+    "MemberSettings",
     "Membership",
     "NamedUpstream",
     "OauthClient",

@@ -1,4 +1,4 @@
-"""Tables for the email queue, network rules, short URLs and hub-wide settings."""
+"""Tables for the email queue, network rules, short URLs, and hub-wide and member settings."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from datetime import datetime
 import msgspec
 
 from cluster import Record
-from hexhub.schema.base import schema
+from hexhub.schema.base import Value, schema
 
 
 @schema.table("mails", key=("moment", "to", "n"), indexes={"due": ("due",)})
@@ -58,3 +58,24 @@ class Setting(Record, kw_only=True):
 
     name: str
     value: bytes
+
+
+class LocalValue(Value, kw_only=True):
+    """A member's own value of a setting, or its default. A secret or a file is a keyed digest."""
+
+    text: str
+    explicit: bool = False
+    deliberate: bool = False
+    """Whether the member lists the setting in HEXHUB_LOCAL_SETTINGS."""
+    voters_only: bool = False
+    """Whether the setting has no effect on a read replica."""
+
+
+@schema.table("member_settings", key=("member",))
+class MemberSettings(Record, kw_only=True):
+    """The settings that a member publishes, by variable name. They exclude inherited values."""
+
+    member: str
+    values: dict[str, LocalValue]
+    empty_start: str = "waits"
+    """On an empty disk, the node `waits` for its hub, `searches` for it, or `creates` a new one."""

@@ -27,7 +27,7 @@ from typing import Protocol
 
 import msgspec
 
-from cluster import Change, Node, markers, using_disk_reserve
+from cluster import Change, ClusterError, Node, markers, using_disk_reserve
 from hexhub.clock import Clock
 from hexhub.schema import AuditRecord, CachedFile, Release, SourceFile, SourceRepository
 from hexhub.storage import ledger
@@ -67,6 +67,9 @@ class Fence:
         self.overtaken = False
         """Whether the token became unknown while this process ran, and not by a takeover."""
         self._was_current = False
+        self._started_at = clock.monotonic()
+        self._was_checked = False
+        self._token_at_start: Token | None = None
         self._stored: Token | None = None
         self._first_token_at: float | None = None
         self._changed_at = 0
@@ -81,6 +84,33 @@ class Fence:
         with self._node.store.view() as view:
             return ledger.read(view, self._kind, self.cluster)
 
+    @property
+    def is_checked(self) -> bool:
+        """Whether the first check is complete, or overdue because the destination is unavailable."""
+        waited_s = self._clock.monotonic() - self._started_at
+        return self._was_checked or waited_s >= self._clock.timings.probation_s
+
+    def finish_first_check(self) -> None:
+        """Record that any later token was stored while this process was running."""
+        self._was_checked = True
+
+    def lacks_first_token(self) -> bool:
+        """Whether the tables lack the token from startup, and not because a copy overtook them."""
+        if self._token_at_start is None:
+            return False
+        current = self.read_ledger()
+        if current.includes(self._token_at_start):
+            self._token_at_start = None
+            return False
+        return current.overtaken_epoch != current.epoch
+
+    async def _record_overtaken(self, current: Ledger) -> None:
+        if current.overtaken_epoch != current.epoch and not self.lacks_first_token():
+            with suppress(ClusterError):  # repeated by the next check
+                await self._node.store.transact(
+                    ledger.record_overtaken, self._kind, self.cluster, current.epoch
+                )
+
     async def is_stale(self, destination: Destination) -> bool:
         """Whether the destination has a token that the tables lack. Raises NoLeader."""
         try:
@@ -88,10 +118,14 @@ class Fence:
         except msgspec.DecodeError:
             return True
         self._stored = token if token and token.cluster == self.cluster else None
+        if not self._was_checked:
+            self._token_at_start = self._stored
+            self.finish_first_check()
         if token and token.cluster == self.cluster and not self.read_ledger().includes(token):
             await self._node.store.barrier()  # this member may only be lagging
             if not (current := self.read_ledger()).includes(token):
                 self.overtaken = self._was_current and token.epoch == current.epoch
+                await self._record_overtaken(current)
                 return True
         self._was_current, self.overtaken = True, False
         return False

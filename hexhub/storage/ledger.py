@@ -50,6 +50,8 @@ class Ledger(msgspec.Struct, frozen=True):
     """The clusters from which these tables were restored or recovered."""
     replaced: dict[str, datetime] = {}
     """The clusters that an operator replaced with this one, and when."""
+    overtaken_epoch: int = 0
+    """The last epoch in which a copy made this hub stale while it was running."""
 
     def includes(self, token: Token) -> bool:
         """Whether these tables issued the token, or superseded it in a takeover."""
@@ -92,6 +94,11 @@ def record_takeover(
     if epoch > ledger.epoch:
         ledger = replace(ledger, epoch=epoch, epoch_began_at=now)
     _write(tx, kind, replace(ledger, replaced=replaced))
+
+
+def record_overtaken(tx: Transaction, kind: Kind, cluster: str, epoch: int) -> None:
+    """Record that the hub was running when it became stale, so a restart is no sign of a copy."""
+    _write(tx, kind, replace(read(tx, kind, cluster), overtaken_epoch=epoch))
 
 
 def _write(tx: Transaction, kind: Kind, ledger: Ledger) -> None:

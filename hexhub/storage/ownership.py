@@ -170,6 +170,7 @@ class Rule:
             # One old voter that returns after a recovery is not a running original.
             if status.state != "stale" and self.is_member() and self.node.status().quorum:
                 await owner_queries.respond(destination, names)
+        self.fence.finish_first_check()
         if status.state in ("foreign", "unclaimed", "stale") and not is_copy:
             lost = not self.has_releases() and not await destination.is_empty()
             return replace(status, needs_restore=lost)
@@ -352,6 +353,8 @@ class Ownership:
         async with self._lock:
             await self._succeed_predecessor()
             names = await list_claims(self._backend)
+            if not names:
+                self.rule.fence.finish_first_check()
             if self._private and not names:
                 return self._update(Status("owned"))
             if not names and await self._is_detached():

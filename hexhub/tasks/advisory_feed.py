@@ -1,4 +1,4 @@
-"""Imports security advisories from a configured URL daily, on the leader."""
+"""Imports security advisories from a configured URL daily, on one voter."""
 
 from __future__ import annotations
 

@@ -148,6 +148,10 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         hexhub_backup_last_success_timestamp_seconds{{{voter}}} {time.time()}
         hexhub_backup_last_success_timestamp_seconds{{{replica}}} 0
         hexhub_backup_last_success_timestamp_seconds{{{other}}} 0
+        hexhub_settings_conflicts{{{voter}}} 2
+        hexhub_settings_conflicts{{{other}}} 0
+        hexhub_node_started_stale{{{voter}}} 0
+        hexhub_node_started_stale{{{other}}} 1
         hexhub_backup_suspended{{{voter}}} 0
         hexhub_backup_suspended{{{other}}} 1
         hexhub_node_state{{{voter},state="active"}} 1
@@ -168,6 +172,8 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         ("HexHubNoLeader", "b"),
         ("HexHubBackupOld", "b"),
         ("HexHubBackupsSuspended", "b"),
+        ("HexHubSettingsDiffer", "a"),
+        ("HexHubStartedStale", "b"),
         ("HexHubNodeInactive", "b"),
         ("HexHubVersionDiffersFromChart", "b"),
         ("HexHubNotScraped", None),  # `up` has the job's own name

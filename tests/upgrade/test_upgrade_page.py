@@ -3,6 +3,7 @@
 import re
 import shlex
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -10,10 +11,12 @@ from hexhub import __version__
 from tests.support.members import start
 from tests.support.node import ROOT
 from tests.upgrade import releases
+from tests.upgrade.test_rolling_upgrade import wait_for_migration
 from tests.upgrade.test_upgrade import check
 from tests.upgrade.write import fill
 
 PAGE = (ROOT / "docs/operations/upgrade.md").read_text()
+TARBALL = "/tarballs/decimal-1.0.0.tar"
 
 
 def run_block(block, node, release, folder):
@@ -48,9 +51,15 @@ def test_the_procedure_and_its_rollback(tmp_path, count, release):
         by_name = {node.name: node for node in members}
         order = [by_name[name] for name in re.findall(r"^\d\. (\w+):", plan, re.M)]
         assert len(order) == count
+        if count > 1:  # until the last member is upgraded, a rollback loses nothing
+            run_block(install + wait, order[0], ROOT, tmp_path)
+            key = order[0].create_key("mara", "api", name="upgraded")
+            run_block(install + wait, order[0], old, tmp_path)
+            assert order[0].request("GET", "/api/users/me", key=key).status == 200
         for node in order:
-            assert "no migration is needed" in run_block(install, node, ROOT, tmp_path)
+            assert "no migration is needed" not in run_block(install, node, ROOT, tmp_path)
             run_block(wait, node, ROOT, tmp_path)
+        wait_for_migration(members)
         shown = run_block(status, order[-1], ROOT, tmp_path)
         assert shown.count(f" {__version__}") == count
         assert "no migration is pending" in shown
@@ -58,8 +67,18 @@ def test_the_procedure_and_its_rollback(tmp_path, count, release):
             assert "no outstanding action" in run_block(doctor, node, ROOT, tmp_path)
         check(order[0])
 
+        members.stop()  # "If the data was migrated"
         for node in order:
-            run_block(install + wait, node, old, tmp_path)
-            assert node.request("GET", "/tarballs/decimal-1.2.0.tar").status == 200
+            data = Path(node.environment["DATA_DIR"])
+            data.rename(data.with_name("migrated"))
+            node.root = old
+        (archive,) = (tmp_path / "backup").iterdir()
+        order[0].command(
+            "backup", "restore", str(archive), "--passphrase-file", str(tmp_path / "passphrase")
+        )
+        for node in order:
+            node.start()
+        members.wait_until_healthy()
+        assert {node.request("GET", TARBALL).status for node in order} == {200}
     finally:
         members.stop()

@@ -13,7 +13,7 @@ from typing import ClassVar
 import structlog
 
 from cluster import ClusterError
-from hexhub.backup import Progress
+from hexhub.backup import Progress, assignment
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental import exclusion, prune
 from hexhub.backup.incremental.bucket import BackupBucket, connect
@@ -117,7 +117,9 @@ class BucketSchedule(Schedule):
             if not backup.missing:
                 self.last = at
             if cache.prune_at is not None and source.now() >= cache.prune_at:
-                await self._prune(bucket, lease, cache, name, source.now())
+                voters = assignment.voters_with_settings(source.node)  # all use the same bucket
+                keep = max(self.keep, source.longest_retention(voters))
+                await self._prune(bucket, lease, cache, name, source.now(), keep)
         if backup.missing:
             raise IncompleteBackup(name, len(backup.missing))
         size = self.written_bytes - before
@@ -145,11 +147,17 @@ class BucketSchedule(Schedule):
         return self._cache
 
     async def _prune(
-        self, bucket: BackupBucket, lease: exclusion.Lease, cache: _Cache, name: str, now: datetime
+        self,
+        bucket: BackupBucket,
+        lease: exclusion.Lease,
+        cache: _Cache,
+        name: str,
+        now: datetime,
+        keep: int,
     ) -> None:
         """Prune, and report a failure as a warning: the backup itself is valid."""
         try:
-            await prune.prune(bucket, lease, cache.uploader.stored, name, self.keep)
+            await prune.prune(bucket, lease, cache.uploader.stored, name, keep)
         except (HubError, ClusterError) as error:
             self.prune_failures += 1
             cache.prune_at = now + PRUNE_RETRY

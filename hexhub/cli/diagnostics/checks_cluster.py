@@ -7,6 +7,7 @@ from typing import Any
 
 from hexhub.cli.diagnostics.checks_identity import identity_findings
 from hexhub.cli.diagnostics.checks_local import Finding
+from hexhub.cli.diagnostics.checks_settings import settings_findings
 from hexhub.cli.diagnostics.checks_upgrade import check_schema
 from hexhub.cli.diagnostics.cluster_state import inactivity, read_state
 from hexhub.cli.framework.node import Failed, Options
@@ -22,6 +23,7 @@ def check_membership(options: Options) -> Iterator[Finding]:
     elif state.get("drained"):
         yield Finding("membership", "note", "this node is drained", "hexhub cluster undrain")
     yield from identity_findings(state)
+    yield from settings_findings(state)
     if state.get("backups_unassigned"):
         problem = "backups have stopped, because no available voter has the backup settings"
         yield Finding(

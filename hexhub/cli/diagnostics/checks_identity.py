@@ -14,6 +14,10 @@ def identity_findings(state: dict[str, Any]) -> Iterator[Finding]:
     """Yield the findings in a node's cluster state. Older releases omit these keys."""
     if reason := state.get("suspended"):
         yield Finding("identity", "bad", f"this node does not serve clients: {reason}", MANUAL)
+    if state.get("started_stale"):
+        problem = "this hub started as a stale copy, so email, webhooks and SSO re-checks wait"
+        fix = "if this is the production hub, stop every copy and run `hexhub takeover`"
+        yield Finding("identity", "bad", problem, fix)
     for address, name in state.get("duplicates", {}).items():
         problem = f"the node at {address} runs on a copy of the data of {name}, and is rejected"
         yield Finding("identity", "bad", problem, "stop the copy")

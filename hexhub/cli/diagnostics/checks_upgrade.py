@@ -26,6 +26,8 @@ class Action:
 # once they are done, and mark their rows in docs/operations/upgrade.md.
 ACTIONS = {
     "mixed_versions": Action(__version__, "membership", "Upgrade the remaining members"),
+    "differing_settings": Action("0.6.0", "membership", "Resolve the settings that differ"),
+    "unlisted_members": Action("0.6.0", "membership", "Keep voters from becoming a new hub"),
     "withheld_packages": Action("0.5.0", "names", "Review the withheld upstream packages"),
     "outside_owners": Action("0.5.0", "packages", "Review the owners outside the organization"),
     "restricted_accounts": Action("0.5.0", "sso", "Review accounts that differ from the directory"),

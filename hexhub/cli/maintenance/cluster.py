@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from hexhub.cli.diagnostics.checks_identity import identity_findings
+from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
 from hexhub.cli.diagnostics.checks_upgrade import check_schema
 from hexhub.cli.diagnostics.cluster_state import inactivity, read_any_state, read_state
 from hexhub.cli.framework.follow_ups import with_hub
@@ -179,6 +180,7 @@ def leave(options: Options, skip_copy: bool, as_json: bool) -> None:
     value = request_removal(options, None, skip_copy=skip_copy)
     warn_if_not_copied(value)
     print_lost(value)
+    warn_about_loosened(value)
     # A former member cannot be reached through the hub.
     if not options.is_remote and not _reopens(options, lambda state: state["removed"]):
         click.echo("The node left, but does not accept commands yet. Check its log.", err=True)
@@ -256,6 +258,7 @@ def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
         raise Failed(f"{name} is still a member, with {pending} objects to copy: run it again", 6)
     warn_if_not_copied(value)
     print_lost(value)
+    warn_about_loosened(value)
     show(value, as_json, f"{name} is no longer a member")
 
 
@@ -285,6 +288,7 @@ def show_role(value: Any, as_json: bool, name: str, role: str) -> None:
     if pending := value["pending_objects"]:
         raise Failed(f"the role is unchanged, with {pending} objects to copy: run it again", 6)
     print_lost(value)
+    warn_about_loosened(value)
     show(value, as_json, f"{name} is a {role}")
 
 

@@ -7,6 +7,8 @@ from dataclasses import asdict
 
 import click
 
+from hexhub.cli.common.local_node import warn
+from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.maintenance.cluster import cluster
 from hexhub.local.ownership import restore_ownership
@@ -64,19 +66,54 @@ def recover(
         )
         copied_tables.mark(directory)
         index, term = keep(directory, name=me)
+        loosened = _find_loosened(options, voters if me in replicas else [*voters, me])
         if me not in replicas and options.config.storage_type == "local":
             missing = _report_voter_objects(options)
     except ClusterError as error:
         raise Failed(str(error), 5) from None
     finally:
         restore_ownership(options.config.data_dir)
+    value = {
+        "index": index,
+        "term": term,
+        "discarded": others,
+        "missing_objects": missing,
+        "loosened": loosened,
+    }
+    warn_about_loosened(value)
     show(
-        {"index": index, "term": term, "discarded": others, "missing_objects": missing},
+        value,
         as_json,
         f"Recovered {'the tables' if missing else 'all data'} up to index {index}, term {term}. Writes that only "
         f"{', '.join(others)} acknowledged are lost. Start this node, then join new nodes to it. "
         "With shared storage or scheduled backups, then run `hexhub takeover`.",
     )
+
+
+def _find_loosened(options: Options, voters: list[str]) -> list[dict[str, object]]:
+    """List the settings that lapse with the other voters. A failure does not undo the recovery."""
+    from cluster import ClusterError, NodeSettings
+    from cluster.offline import view_on_disk
+    from hexhub.domain.operations import member_settings
+    from hexhub.node.local_settings import LocalSettings
+    from hexhub.schema import schema
+
+    config = options.local.own_config if options.local.service else options.config
+    me = options.config.node_name
+    own = LocalSettings(config, me, hashing_key=bytes(32)).row  # no digest is used
+    try:
+        with view_on_disk(
+            NodeSettings(name=me, directory=options.config.data_dir / "cluster"), schema
+        ) as view:
+            before = member_settings.Published(
+                rows=member_settings.read_rows(view) | {me: own},
+                voters=frozenset(voters),
+                inherits=member_settings.is_inheritance_enabled(view),
+            )
+    except (ClusterError, OSError) as error:
+        warn(f"the inherited settings were not checked: {error}. Review `hexhub config show`")
+        return []
+    return [asdict(each) for each in member_settings.find_loosened(before, [me], [me])]
 
 
 def _store_replica_objects(

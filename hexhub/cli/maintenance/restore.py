@@ -18,6 +18,7 @@ from hexhub.cli.common.local_node import LocalNode, warn
 from hexhub.cli.diagnostics.checks_local import DISK_BAD
 from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared, service_paths
 from hexhub.errors import Unavailable
+from hexhub.formats.strictness import BACKUP_KEEP
 from hexhub.local.mounts import mount_point
 from hexhub.storage.backends import adapt
 
@@ -44,7 +45,7 @@ class Restore:
         strict = not self.node.explicit or (self.replace and service_paths.UNIT.exists())
         self.node.confirm_offline_change(strict=strict)
         config = self.node.config
-        carried = read.decrypt_root_secret(backup.header, backup.secret, self.passphrase)
+        carried = self._decrypt_root_secret(backup)
         replaces_secret = self.replace and carried is not None and _has_own_secret_file(config)
         given = None if replaces_secret else keyring.existing_root_secret(config)
         old = carried or given
@@ -77,6 +78,21 @@ class Restore:
             if given is None:
                 keyring.save_root_secret(config, old)
             return await self._write(backup, old, given or old)
+
+    def _decrypt_root_secret(self, backup: restore.Backup) -> bytes | None:
+        """None if the node's own secret applies. Another voter may have had another passphrase."""
+        from hexhub.node import keyring
+
+        try:
+            return read.decrypt_root_secret(backup.header, backup.secret, self.passphrase)
+        except InvalidBackup as error:
+            own = keyring.existing_root_secret(self.node.config)
+            if own is None or not _opens(backup.header, own):
+                advice = "Alternatively, set the SECRET_KEY_BASE of the original hub"
+                raise InvalidBackup(f"{error}. {advice}") from None
+            if self.passphrase is not None:
+                warn(f"{error}; using this node's root secret, which matches the backup")
+            return None
 
     def _set_aside(self, header: Header, *, keeps_secret: bool) -> None:
         config = self.node.config
@@ -114,6 +130,14 @@ class Restore:
                 return await restore.restore(backup, old, target, step)
         finally:
             await storage.close()
+
+
+def _opens(header: Header, root: bytes) -> bool:
+    try:
+        read.verify_root_secret(header, root)
+    except InvalidBackup:
+        return False
+    return True
 
 
 async def _check_destination(config: Config, backup: read.Summary) -> None:
@@ -174,10 +198,13 @@ def warn_about_access(node: LocalNode, header: Header) -> list[str]:
         )
         return []
     now = access.describe(access_settings_of(config), config.oidc_required_group)
+    if config.backup_dir is not None:
+        now[BACKUP_KEEP] = str(config.backup_keep)
     names = access.find_more_open(header.access, now)
     for name in names:
+        effect = "retains fewer backups" if name == BACKUP_KEEP else "allows more"
         warn(
-            f"{name} is {now[name] or 'unset'}, which allows more than {header.access[name]} at "
+            f"{name} is {now[name] or 'unset'}, which {effect} than {header.access[name]} at "
             "backup time: correct it before you start the node, unless this is intended"
         )
     return names

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
+from typing import Any
 
 import click
 
@@ -13,10 +14,13 @@ from hexhub.cli.diagnostics.checks_local import (
     check_files_and_variables,
     check_key_files,
 )
+from hexhub.cli.diagnostics.checks_settings import warn_about_differences
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
-from hexhub.config import check_data_dir, check_listening, describe, reference
+from hexhub.config import DEFAULT, Setting, check_data_dir, check_listening, describe, reference
 from hexhub.outbound import trust_store
+
+STATE_TIMEOUT_S = 4.0
 
 
 @click.group(cls=CommandGroup)
@@ -28,12 +32,36 @@ def config() -> None:
 @as_json
 @click.pass_obj
 def config_show(options: Options, as_json: bool) -> None:
-    """Show every setting, its value, and its source."""
+    """Show every setting, its value, and its source.
+
+    On a running cluster member, also shows inherited values, and differences from other members.
+    """
     for problem, fix in options.local.ignored_lines:
         warn(f"{problem}: {fix}")
-    settings = describe(options.config)
+    state = _read_running_state(options)
+    settings = [_with_inherited(each, state) for each in describe(options.config)]
     rows = [(setting.name, setting.value, setting.source) for setting in settings]
     show([asdict(s) for s in settings], as_json, format_table(rows, ("NAME", "VALUE", "SOURCE")))
+    warn_about_differences(state.get("setting_differences", ()))
+
+
+def _read_running_state(options: Options) -> dict[str, Any]:
+    """The node's cluster state; empty if it is stopped, because the command also works then."""
+    try:
+        with options.open("GET", "/cluster", timeout_s=STATE_TIMEOUT_S, check=False) as response:
+            return dict(response.json())
+    except Failed as error:
+        if options.local.running is not None:
+            warn(f"inherited values are not shown: {error}")
+        return {}
+
+
+def _with_inherited(setting: Setting, state: dict[str, Any]) -> Setting:
+    inherited = state.get("inherited_settings", {}).get(setting.name)
+    if inherited is None or setting.source != DEFAULT:
+        return setting
+    source = f"inherited from {', '.join(inherited['voters'])}"
+    return replace(setting, value=inherited["value"], source=source)
 
 
 @config.command("reference")
@@ -90,6 +118,7 @@ def config_reload(options: Options, as_json: bool) -> None:
     lines = [f"{name} has changed" for name in value["changed"]]
     lines += [f"{name} needs a restart" for name in value["needs_restart"]]
     show(value, as_json, "\n".join(lines) or "nothing changed")
+    warn_about_differences(value.get("differences", ()))
     if value["needs_restart"]:
         raise Failed("some settings need a restart", 10)
 

@@ -364,6 +364,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.OperationLock: (WHEN_FINISHED,),
     s.KnownNetwork: (BY_ADMINISTRATORS,),
     s.Setting: (Managed("the code, under fixed names"),),
+    s.MemberSettings: (Expires("member_settings", "when its member has left"),),
     s.ShortUrl: (Expires("expired_rows", "once newer rows fill short_urls.TABLE_SIZE_MAX"),),
     # hub.yaml
     s.ApplyStep: (WHEN_APPLIED,),

@@ -1,4 +1,4 @@
-"""Records since when a restored or recovered hub has been waiting for a takeover.
+"""Records since when a restored, recovered or stale hub has been waiting for a takeover.
 
 Until the takeover, the original hub may still be running, as in a restore drill.
 """
@@ -15,6 +15,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.schema import Setting
 
 COPIED_AT = "copied_at"
+STALE_AT = "stale_at"
 TAKEOVER = "takeover"
 
 
@@ -23,9 +24,31 @@ def record_copy(tx: Transaction, now: datetime) -> None:
     tx.put(Setting(name=COPIED_AT, value=now.isoformat().encode()))
 
 
+def record_stale_start(tx: Transaction, at: datetime | None) -> None:
+    """Record when the hub found that it had started as a stale copy, or None if it is current."""
+    if at is not None:
+        settings.put_once(tx, STALE_AT, at.isoformat().encode())
+    elif (row := tx.get(Setting, STALE_AT)) is not None:
+        tx.delete(row)
+
+
+def restored_at(view: View) -> datetime | None:
+    """Return the time of the first start on restored or recovered tables; None after a takeover."""
+    return _read_time(view, COPIED_AT)
+
+
+def stale_at(view: View) -> datetime | None:
+    """Return the time from `record_stale_start`; None after a takeover."""
+    return _read_time(view, STALE_AT)
+
+
 def copied_at(view: View) -> datetime | None:
-    """Return the time of the first start on copied tables; None after a takeover."""
-    stored = settings.get(view, COPIED_AT)
+    """Return since when the tables are known to be a copy of either kind."""
+    return max(filter(None, (restored_at(view), stale_at(view))), default=None)
+
+
+def _read_time(view: View, name: str) -> datetime | None:
+    stored = settings.get(view, name)
     return datetime.fromisoformat(stored.decode()) if stored else None
 
 
@@ -35,6 +58,7 @@ def record_claim(
     """Audit a claim of the storage or the backups, by which this hub replaces its original."""
     if (row := tx.get(Setting, COPIED_AT)) is not None:
         tx.delete(row)
+    record_stale_start(tx, None)
     audit.record(tx, origin, action, details, now)
 
 

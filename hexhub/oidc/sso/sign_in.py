@@ -105,6 +105,11 @@ class Provider:
         Raises SignInError, BadToken, IssuerUnavailable.
         """
         settings = self._settings()
+        if settings.is_group_disputed:
+            cause = "this node lacks HEXHUB_OIDC_REQUIRED_GROUP, and the voters' values differ"
+            raise SignInError(
+                f"You cannot sign in: {cause}. Ask an administrator to set it.", cause
+            )
         issuer = self._issuers.get(settings.issuer)
         found = await issuer.discovery()
         answer = await self._endpoints.request_tokens(

@@ -47,6 +47,8 @@ class ProviderSettings:
     groups_claim: str = "groups"
     required_group: str | None = None
     """The group that users must belong to in order to sign in."""
+    is_group_disputed: bool = False
+    """Whether this node has no group of its own, and the voters require different ones."""
     scim_claim: str = "sub"
     """The claim that matches a user to their SCIM record."""
     missing_means_none: bool = False

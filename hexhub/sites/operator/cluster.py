@@ -11,6 +11,7 @@ from hexhub.errors import Unavailable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import LOCAL, READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.settings import DIFFERENCE
 from hexhub.sites.operator.specs import Query, Spec, json_response
 from hexhub.sites.shared import (
     cluster_changes,
@@ -23,7 +24,7 @@ from hexhub.sites.shared import (
 routes = Routes(operator_pipeline)
 
 VOTER_CHANGE = """{pending_objects: int, sources: [str], lost: [{used_by: str, object: str,
-    mirror: bool}]}"""
+    mirror: bool}], loosened: [{setting: str, before: str, after: str, members: [str]}]}"""
 
 
 async def _change(call: Call, action: cluster_changes.Action, name: str) -> StreamResponse:
@@ -32,7 +33,8 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
 
 @routes.get("/cluster", allow=READ)
 @Spec(
-    returns="""{node: str, cluster: str|null, role: str, replica: bool,
+    returns=(
+        """{node: str, cluster: str|null, role: str, replica: bool,
     stale_seconds: float|null, leader: str|null, term: int, quorum: bool, applied: int,
     commit: int, members: [{name: str, role: str, replica: bool, reachable: bool, applied: int,
     lag: int, address: str, version: str, missing_objects~: int|null, on_demand~: bool}],
@@ -41,7 +43,10 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
     backups_unassigned: bool, migration: {pending: bool, target_schema: int, waiting_for: [str],
     oldest_release: str}, first_release: str, drained: bool, schema: int,
     waits_for=waiting_for: str, refused: {'*': str}, suspended: str, duplicates: {'*': str},
-    conflicts: [str], rejoin_refusal: str, set_aside: {'*': str}}"""
+    conflicts: [str], rejoin_refusal: str, set_aside: {'*': str}, started_stale: bool,
+    inherited_settings: {'*': {value: str, voters: [str]}}, empty_start: {'*': str}}""",
+        {"setting_differences": [DIFFERENCE]},
+    )
 )
 async def show(call: Call, *, objects: Query[bool]) -> StreamResponse:
     """The members as this node sees them. `objects` also queries their `missing_objects`."""
@@ -57,6 +62,15 @@ async def show(call: Call, *, objects: Query[bool]) -> StreamResponse:
     has_settings = hub.backups is not None
     value["backup_voters"] = assignment.voters_with_settings(hub.node)
     value["backups_unassigned"] = assignment.is_unassigned(hub.node, has_settings=has_settings)
+    value["started_stale"] = hub.node.lease_valid() and hub.state.started_stale
+    value["setting_differences"] = hub.settings.differences()
+    value["inherited_settings"] = {
+        name: {"value": each.text, "voters": each.inherited_from}
+        for name, each in hub.settings.inherited.items()
+    }
+    value["empty_start"] = {
+        row.member: row.empty_start for row in hub.settings.published().voter_rows
+    }
     return json_response(value, 200 if value["quorum"] else 503)
 
 

@@ -12,14 +12,17 @@ from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
+DIFFERENCE = "{kind: str, setting: str, members: [str], message: str}"
+
 
 @routes.post("/config/reload", allow=WRITE)
-@Spec(returns="{changed: [str], needs_restart: [str]}", audit=True)
+@Spec(returns=("{changed: [str], needs_restart: [str]}", {"differences": [DIFFERENCE]}), audit=True)
 async def reload(call: Call) -> object:
     """Apply reloadable settings. `needs_restart` lists the other changed settings."""
     if call.hub.reload is None:
         raise NotFound("this node does not support reloading settings")
     try:
-        return asdict(await call.hub.reload())
+        result = await call.hub.reload()
     except CannotStart as error:
         raise BadRequest(str(error)) from None
+    return asdict(result) | {"differences": call.hub.settings.differences()}

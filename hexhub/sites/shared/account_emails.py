@@ -12,6 +12,7 @@ from hexhub.domain.core import mail_queue
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Forbidden, NotFound, TooManyRequests
+from hexhub.formats.strictness import REQUIRED_GROUP
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.hub import Hub
@@ -91,6 +92,7 @@ async def reset_password(call: Call, who: str) -> None:
     hub = call.hub
     if not hub.password_sign_in:
         raise Forbidden(auth.PASSWORDS_OFF)
+    _require_group_check(hub)
     if hub.auth.attempts.is_exhausted(RESET_OF_IP, call.ip, call.now):
         raise TooManyRequests("Too many password resets. Please try again later.")
     hub.auth.attempts.record_failure(RESET_OF_IP, call.ip, call.now)
@@ -130,9 +132,25 @@ def find_password_link(view: View, call: Call, token_hash: str) -> Link:
     """
     link = users.find_link(view, token_hash, "password", call.now)
     user = users.find(view, link.username)
+    if not link.created_by:
+        _require_group_check(call.hub)
     if not link.created_by and _derive(view, call.hub, user).reset_refusal:
         raise NotFound("This link is no longer valid")
     return link
+
+
+def _require_group_check(hub: Hub) -> None:
+    """Raise Forbidden if the cluster requires a group, and this node cannot check for it."""
+    if hub.settings.is_group_disputed:
+        raise Forbidden(
+            f"This node cannot reset passwords. It lacks {REQUIRED_GROUP}, and the voters' values "
+            "differ. Ask an administrator to set it."
+        )
+    if hub.auth.sso.settings is None and REQUIRED_GROUP in hub.settings.inherited:
+        raise Forbidden(
+            f"This node cannot reset passwords. It inherits {REQUIRED_GROUP} from its cluster, "
+            "but lacks HEXHUB_OIDC_ISSUER. Ask an administrator to set it."
+        )
 
 
 def _derive(view: View, hub: Hub, user: User) -> managed_accounts.Account:

@@ -28,6 +28,7 @@ import structlog
 from cluster import ClusterError, DiskFull, DiskReadOnly, NoLeader, NotJoined, OutcomeUnknown
 from hexhub import membership
 from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.operations.member_settings import Loosened, find_loosened
 from hexhub.errors import NoResponse, NotFound, StateConflict, Unavailable
 from hexhub.hub import Hub
 from hexhub.sites.shared import storage_sharing
@@ -74,6 +75,7 @@ class Outcome:
     pending_objects: int = 0
     sources: list[str] = field(default_factory=list)
     lost: list[LostObject] = field(default_factory=list)
+    loosened: list[Loosened] = field(default_factory=list)
 
 
 async def apply(hub: Hub, change: MemberChange) -> Outcome:
@@ -143,6 +145,7 @@ async def _apply(hub: Hub, change: MemberChange, references: References) -> Outc
 
     async with _drained(hub, change):
         _check_wanted(hub, change)
+        loosened = _find_loosened(hub, change, after)
         await _record_request(hub, change, after, lost)
         await _commit(hub, change, voter_ids)
     try:
@@ -153,7 +156,13 @@ async def _apply(hub: Hub, change: MemberChange, references: References) -> Outc
             hub.reopen.set()
     if lost:
         structlog.get_logger().error("no member stores some objects", objects=len(lost))
-    return Outcome(lost=lost)
+    return Outcome(lost=lost, loosened=loosened)
+
+
+def _find_loosened(hub: Hub, change: MemberChange, voters: set[str]) -> list[Loosened]:
+    published = hub.settings.published()
+    departing = {change.name} if change.removes else set()
+    return find_loosened(published, published.rows.keys() - departing, voters)
 
 
 def _validate(hub: Hub, change: MemberChange, before: set[str], after: set[str]) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 from hexhub.domain.core import audit
 from hexhub.errors import Invalid
 from hexhub.formats.admin_requests import KEY_HEADER
@@ -52,6 +54,7 @@ async def run(
         "pending_objects": pending,
         "sources": outcome.sources,
         "lost": outcome.lost,
+        "loosened": [asdict(each) for each in outcome.loosened],
     }
     if not removes:
         is_replica = (action == "demote") != bool(pending)

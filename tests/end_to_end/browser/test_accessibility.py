@@ -92,6 +92,7 @@ ADMINISTRATOR = (
     "/admin/upstream",
     "/admin/kept",
     "/admin/rules",
+    "/admin/cluster",
     "/admin/storage",
     "/admin/backups",
     "/admin/jobs",

@@ -34,7 +34,7 @@ class Directory:
     """A schedule that retains one backup, in a directory with these headers."""
 
     def __init__(self, folder, monkeypatch, headers):
-        self.source, self.guard = MagicMock(), AsyncMock()
+        self.source, self.guard = MagicMock(longest_retention=lambda members: 0), AsyncMock()
         self.guard.rule = Mock(cluster="ours", replaced_clusters=set)
         self.schedule = directory.DirectorySchedule(
             every=timedelta(1), keep=1, passphrase=None, folder=folder, tables_only=False

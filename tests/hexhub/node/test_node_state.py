@@ -258,8 +258,8 @@ STATE_MODULES = {"membership.py", "derived/node_state.py", "node/state_watcher.p
 @pytest.mark.parametrize(
     ("pattern", "owners"),
     [
-        (r"\.(former_member|superseded|join_refusal|may_be_copy)\b", STATE_MODULES),
-        (r"node\.(removed|suspended)\b|state\.evidence\b", STATE_MODULES),
+        (r"\.(former_member|join_refusal|may_be_copy)\b", STATE_MODULES),
+        (r"node\.(removed|suspended|superseded)\b|state\.evidence\b", STATE_MODULES),
         (r"\.(lacks_first_token|is_checked)\b", {"derived/node_state.py", "storage/fence.py"}),
         (r"(next|any)\(view\.scan\((Release|Package|Key)\)[,)]", {"empty_node.py"}),
     ],

@@ -100,7 +100,7 @@ async def test_every_live_setting_is_taken_up(tmp_path: Path, pair: Pair) -> Non
 
 
 def test_no_live_setting_is_without_a_test() -> None:
-    elsewhere = {"log_level", "s3_redirect", "s3_cache_size"}
+    elsewhere = {"local_settings", "log_level", "s3_redirect", "s3_cache_size"}
     elsewhere |= {name.removeprefix("HEXHUB_").lower() for name in PROVIDER}
     assert {name for name, about in declared().items() if about.live} == set(LIVE) | elsewhere
 

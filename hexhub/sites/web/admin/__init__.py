@@ -8,6 +8,7 @@ from hexhub.http.routes import Route
 from hexhub.sites.web.admin import (
     accounts,
     backups,
+    cluster,
     jobs,
     keys,
     mirror_cache,
@@ -32,6 +33,7 @@ def routes() -> Iterator[Route]:
     for subject in (
         overview,
         repositories,
+        cluster,
         storage,
         backups,
         accounts,

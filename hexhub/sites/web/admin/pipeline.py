@@ -57,6 +57,7 @@ SECTIONS = (
     (
         "System",
         (
+            ("/admin/cluster", "Cluster"),
             ("/admin/storage", "Storage"),
             ("/admin/backups", "Backups"),
             ("/admin/notice", "Announcement"),
@@ -84,6 +85,7 @@ HELP_TOPICS = {
     "/admin/sources": "allowed-sources",
     "/admin/kept": "mirror#disk-space",
     "/admin/rules": "package-rules",
+    "/admin/cluster": "operations/member-settings",
     "/admin/storage": "operations/storage",
     "/admin/backups": "operations/backup",
     "/admin/notice": "email#announcements",

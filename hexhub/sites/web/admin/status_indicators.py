@@ -45,6 +45,8 @@ def _cluster(hub: Hub) -> Indicator:
         return f"{status.node} is drained", "badge warn"
     if len({member.version for member in status.members if member.version}) > 1:
         return "members run different versions", "badge warn"
+    if any(each.kind == "conflict" for each in hub.settings.differences()):
+        return "members have different settings", "badge warn"
     count = len(status.members)
     return ("one node, running" if count < 2 else f"all {count} nodes reachable"), "badge good"
 

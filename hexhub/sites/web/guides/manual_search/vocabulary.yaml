@@ -480,6 +480,7 @@ topics:
     HTTPS_PROXY, TLS inspection, MITM, outgoing connections, internet access, phone home, telemetry,
     SSRF, behind a proxy, proxy authentication, cannot reach hex.pm, egress firewall, analytics,
     usage data
+  operations/member-settings: configuration drift, inherited settings, settings differ, mismatch between nodes
   operations/ownership: takeover, claim, restore drill, stale copy, second writer
   operations/production: >-
     Ubuntu, Linux, systemd, VPS, EC2, bare metal, Caddy, automatic certificate, run in production,

@@ -35,6 +35,7 @@ PAGES = (
     "/admin/kept",
     "/admin/rules",
     "/admin/secrets",
+    "/admin/cluster",
     "/admin/storage",
     "/admin/backups",
     "/admin/jobs",

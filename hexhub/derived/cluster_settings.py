@@ -1,0 +1,165 @@
+"""Publishes this member's settings, and follows those of the other members.
+
+Rows are read from the local tables, so they apply without a quorum and for an unreachable voter.
+This member's own values come from its configuration, so they apply before they are published.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from typing import Protocol
+
+import structlog
+
+from cluster import Change, ClusterError, Member, Node
+from hexhub import membership
+from hexhub.clock import Clock
+from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
+from hexhub.domain.operations import member_settings, setting_differences
+from hexhub.domain.operations.member_settings import EffectiveValue, Published
+from hexhub.formats.strictness import REQUIRED_GROUP
+from hexhub.schema import MemberSettings
+from hexhub.task_runner import Task
+
+INTERVAL_S = 1.0
+"""Bounds the delay after a membership change or a migration. A changed row applies immediately."""
+FILES_INTERVAL_S = 10.0
+PUBLISH_WAIT_S = 3.0
+FIRST_SCHEMA = SCHEMA_OF_RELEASE[member_settings.RELEASE]
+
+
+class LocalSource(Protocol):
+    """This node's configuration, as a row."""
+
+    row: MemberSettings
+
+    async def read_files(self) -> None:
+        """Update the digests of files in `row`."""
+
+
+class ClusterSettings:
+    """One node's view of all members' settings."""
+
+    def __init__(self, node: Node, local: LocalSource, clock: Clock) -> None:
+        self._node = node
+        self._local = local
+        self._clock = clock
+        self._apply: Callable[[Mapping[str, EffectiveValue]], None] = lambda inherited: None
+        self._files_read_at = -math.inf
+        self._publishing = asyncio.Lock()
+        self._stored = self._read_rows()
+        self._followed: Published | None = None
+        self.inherited: dict[str, EffectiveValue] = {}
+        """The values that this node currently takes from the voters."""
+        self.is_group_disputed = False
+        """Whether this node would inherit a required group, but the voters name different ones."""
+        node.store.subscribe(self._on_change)
+
+    @property
+    def member(self) -> str:
+        """This member's name."""
+        return self._local.row.member
+
+    def configure(
+        self, local: LocalSource, apply: Callable[[Mapping[str, EffectiveValue]], None]
+    ) -> None:
+        """Use a new configuration. `apply` receives the inherited values, now and on each change."""
+        self._local = local
+        self._apply = apply
+        self._files_read_at = -math.inf
+        self._update_inherited()
+        apply(self.inherited)
+
+    def members(self) -> dict[str, Member]:
+        """The current members, by the names of their rows."""
+        own, *others = self._node.members()
+        return {each.name: each for each in others} | {self.member: own}
+
+    def published(self) -> Published:
+        """The known settings of the current members."""
+        members = self.members()
+        rows = {
+            name: row
+            for name, row in self._stored.items()
+            # A member that was downgraded no longer updates its row.
+            if name in members and not 0 < members[name].schema < FIRST_SCHEMA
+        }
+        return Published(
+            rows=rows | {self.member: self._local.row},
+            voters=frozenset(name for name, each in members.items() if not each.replica),
+            inherits=self._node.store.schema_number >= FIRST_SCHEMA,
+        )
+
+    def differences(self) -> list[setting_differences.Difference]:
+        """Compare the members. An unreachable replica is omitted: it may have been scaled down."""
+        names = [
+            name for name, each in self.members().items() if each.reachable or not each.replica
+        ]
+        return setting_differences.compare(self.published(), names)
+
+    def longest_retention(self, members: Collection[str]) -> int:
+        """The highest HEXHUB_BACKUP_KEEP of the voters among these members; 0 without any."""
+        published = self.published()
+        return member_settings.longest_retention(published, published.voters.intersection(members))
+
+    def task(self) -> Task:
+        """Return the task that publishes this member's row and follows the membership."""
+        return Task("member_settings", self._synchronize, INTERVAL_S, while_inactive=True)
+
+    async def try_publish(self) -> None:
+        """Publish now. A start or a reload must not depend on a quorum, so the task retries."""
+        with suppress(ClusterError, TimeoutError):
+            async with asyncio.timeout(PUBLISH_WAIT_S):
+                await self._synchronize()
+
+    async def _synchronize(self) -> None:
+        self._follow_voters()
+        node = self._node
+        async with self._publishing:  # an earlier row must not overwrite a later one
+            local = self._local
+            if self._clock.monotonic() >= self._files_read_at + FILES_INTERVAL_S:
+                self._files_read_at = self._clock.monotonic()
+                await local.read_files()
+            # Only the leader is certain to know a member that has just joined.
+            departed = self._stored.keys() - self.members().keys() if node.leading else set()
+            is_due = departed or self._stored.get(self.member) != local.row
+            if is_due and node.clustered and membership.is_member(node) and node.status().quorum:
+                await node.store.transact(member_settings.publish, local.row, departed)
+
+    def _read_rows(self) -> dict[str, MemberSettings]:
+        with self._node.store.view() as view:
+            return member_settings.read_rows(view)
+
+    def _on_change(self, change: Change) -> None:
+        if self._node.closed:
+            return
+        if change.keys is None or any(record is MemberSettings for record, _ in change.keys):
+            self._stored = self._read_rows()
+            self._follow_voters()
+
+    def _follow_voters(self) -> None:
+        if self._update_inherited():
+            self._apply(self.inherited)
+
+    def _update_inherited(self) -> bool:
+        """Return whether the inherited values have changed."""
+        published = self.published()
+        if published == self._followed:
+            return False
+        self._followed = published
+        before = self.inherited
+        was_disputed = self.is_group_disputed
+        effective = member_settings.derive_effective(published, self.member)
+        self.inherited = {name: each for name, each in effective.items() if each.inherited_from}
+        self.is_group_disputed = effective[REQUIRED_GROUP].is_disputed
+        log = structlog.get_logger()
+        for name, value in self.inherited.items():
+            if before.get(name) != value:
+                voters = value.inherited_from
+                log.warning("setting is inherited", setting=name, value=value.text, voters=voters)
+        for name in before.keys() - self.inherited.keys():
+            log.warning("setting is no longer inherited", setting=name, value=effective[name].text)
+        return self.inherited != before or self.is_group_disputed != was_disputed

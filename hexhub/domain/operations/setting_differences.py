@@ -1,0 +1,82 @@
+"""Compares the members' settings. Commands, metrics and the Cluster page render the result."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import Literal, TypeAlias
+
+from hexhub.domain.operations.member_settings import EffectiveValue, Published, derive_effective
+
+Kind: TypeAlias = Literal["conflict", "inherited", "pending", "deliberate", "unknown"]
+"""Only a `conflict` is an error. A `pending` value is inherited once the data is migrated."""
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """A setting in which `members` stand out. `setting` is empty if all of theirs are unknown."""
+
+    kind: Kind
+    setting: str
+    members: list[str]
+    message: str
+
+
+def compare(published: Published, members: Collection[str]) -> list[Difference]:
+    """List the differences among these members, by setting."""
+    rows = {name: published.rows[name] for name in sorted(members) if name in published.rows}
+    current = {name: derive_effective(published, name) for name in rows}
+    migrated = {name: derive_effective(replace(published, inherits=True), name) for name in rows}
+    differences: list[Difference] = []
+    for setting in sorted({name for row in rows.values() for name in row.values}):
+        compared: dict[str, str] = {}
+        deliberate: dict[str, str] = {}
+        for member, row in rows.items():
+            local = row.values.get(setting)  # another release may lack the setting
+            if local is not None and (member in published.voters or not local.voters_only):
+                group = deliberate if local.deliberate else compared
+                group[member] = current[member][setting].text
+        differences += _find_conflict(setting, compared)
+        values = {member: migrated[member][setting] for member in compared}
+        differences += _find_inherited(setting, values, is_pending=not published.inherits)
+        if deliberate and len({*compared.values(), *deliberate.values()}) > 1:
+            message = f"{setting} is deliberately {_describe(deliberate)}"
+            differences.append(Difference("deliberate", setting, list(deliberate), message))
+    if unknown := sorted(set(members) - rows.keys()):
+        message = f"the settings of {', '.join(unknown)} are unknown"
+        differences.append(Difference("unknown", "", unknown, message))
+    return differences
+
+
+def _find_conflict(setting: str, values: Mapping[str, str]) -> Iterator[Difference]:
+    groups = _group_by_value(values)
+    if len(groups) > 1:
+        minority = [name for name, text in values.items() if 2 * len(groups[text]) <= len(values)]
+        yield Difference("conflict", setting, minority, f"{setting} differs: {_describe(values)}")
+
+
+def _find_inherited(
+    setting: str, values: Mapping[str, EffectiveValue], *, is_pending: bool
+) -> Iterator[Difference]:
+    members = [name for name, value in values.items() if value.inherited_from]
+    if not members:
+        return
+    value = values[members[0]]
+    origin = f"inherited from {', '.join(value.inherited_from)} on {', '.join(members)}"
+    if is_pending:
+        message = f"after the migration, {setting}={value.text} will be {origin}"
+        yield Difference("pending", setting, members, message)
+    else:
+        yield Difference("inherited", setting, members, f"{setting}={value.text} is {origin}")
+
+
+def _group_by_value(values: Mapping[str, str]) -> dict[str, list[str]]:
+    groups: dict[str, list[str]] = {}
+    for member, text in values.items():
+        groups.setdefault(text, []).append(member)
+    return groups
+
+
+def _describe(values: Mapping[str, str]) -> str:
+    groups = _group_by_value(values).items()
+    return "; ".join(f"{text or 'unset'} on {', '.join(members)}" for text, members in groups)

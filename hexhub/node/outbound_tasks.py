@@ -1,0 +1,77 @@
+"""Decides where and when the tasks run that contact other systems for the whole hub."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+
+from hexhub.derived import assignment
+from hexhub.domain.operations import copied_hubs
+from hexhub.hub import Hub
+from hexhub.schema import LocalValue
+from hexhub.task_runner import Task
+
+Values = Mapping[str, LocalValue]
+
+
+def assign_email(hub: Hub, task: Task) -> Task:
+    """Send email from a voter that has a mail server. A stale hub only queues it."""
+
+    def is_assigned() -> bool:
+        return _may_notify(hub) and _is_assigned(hub, lambda values: bool(values["SMTP_URL"].text))
+
+    return replace(task, is_assigned=is_assigned)
+
+
+def assign_webhooks(hub: Hub, task: Task) -> Task:
+    """Deliver webhooks from the leader. A stale hub only queues them."""
+    return replace(task, is_assigned=lambda: hub.node.leading and _may_notify(hub))
+
+
+def assign_advisories(hub: Hub, task: Task) -> Task:
+    """Import advisories on a voter that has their URL and may download."""
+
+    def is_configured(values: Values) -> bool:
+        return bool(values["HEXHUB_ADVISORIES_URL"].text) and values["OFFLINE"].text == "false"
+
+    return replace(task, is_assigned=lambda: _is_assigned(hub, is_configured))
+
+
+def assign_rechecks(hub: Hub, task: Task) -> Task:
+    """Re-check users on a voter that has the SSO settings. A stale hub postpones that."""
+
+    def has_secret(values: Values) -> bool:
+        return bool(values["HEXHUB_OIDC_CLIENT_SECRET"].text)
+
+    def is_configured(values: Values) -> bool:
+        if not values["HEXHUB_OIDC_ISSUER"].text or values["HEXHUB_OIDC_RECHECK"].text == "0":
+            return False
+        voters = hub.settings.published().voter_rows
+        is_public_client = not any(has_secret(row.values) for row in voters)
+        return is_public_client or has_secret(values)
+
+    def is_assigned() -> bool:
+        return not hub.state.is_checking_staleness and _is_assigned(hub, is_configured)
+
+    async def step() -> None:
+        is_stale = hub.state.started_stale
+        with hub.store.view() as view:
+            is_recorded = copied_hubs.stale_at(view) is not None
+        if is_stale != is_recorded:
+            await hub.store.transact(
+                copied_hubs.record_stale_start, hub.now() if is_stale else None
+            )
+        await task.step()
+
+    return replace(task, step=step, is_assigned=is_assigned)
+
+
+def _may_notify(hub: Hub) -> bool:
+    return not (hub.state.is_checking_staleness or hub.state.started_stale)
+
+
+def _is_assigned(hub: Hub, is_configured: Callable[[Values], bool]) -> bool:
+    voters = hub.settings.published().voter_rows
+    return assignment.is_assigned(
+        hub.node, {row.member: is_configured(row.values) for row in voters}
+    )

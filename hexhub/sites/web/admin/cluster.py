@@ -1,0 +1,24 @@
+"""The administration page for the cluster: its members, and how their settings differ."""
+
+from __future__ import annotations
+
+from aiohttp.web import StreamResponse
+
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.sites.web.admin import pipeline
+
+routes = Routes(pipeline.administration)
+
+
+@routes.get("/cluster", allow=pipeline.READ_ACCESS)
+async def show(call: Call) -> StreamResponse:
+    """Show each member's state, version, lag and differing settings."""
+    hub = call.hub
+    return pipeline.page(
+        "cluster.html",
+        node=hub.settings.member,
+        members=hub.settings.members(),
+        differences=hub.settings.differences(),
+        started_stale=hub.state.started_stale,
+    )

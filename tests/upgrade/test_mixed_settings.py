@@ -1,0 +1,38 @@
+"""Inheritance is previewed during a rolling upgrade, and starts with the migration."""
+
+from tests.hexhub.packages import package
+from tests.support.members import start
+from tests.support.polling import until
+from tests.upgrade import releases
+from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+
+TARBALL = "/tarballs/pine-1.0.0.tar"
+
+
+@releases.previous_and(releases.SIXTH)
+def test_inheritance_starts_with_the_migration(tmp_path, release):
+    old, own = releases.check_out(release), {"hub1": {"ANONYMOUS_READ": "false"}}
+    members = start(tmp_path, 3, root=old, own=own, HEXHUB_README_PICTURES="false")
+    try:
+        members.wait_until_healthy()
+        strict, unset, last = members.nodes
+        strict.create_user("mara")
+        strict.must_publish(package("pine"), strict.create_key("mara", "api"))
+        for node in (strict, unset):
+            upgrade(node, members)
+        preview = "ANONYMOUS_READ=false will be inherited from hub1 on hub2"
+        until(lambda: preview in unset.try_command("doctor").stdout, "the preview")
+        assert "the settings of hub3 are unknown" in strict.try_command("doctor").stdout
+        assert unset.request("GET", TARBALL).status == 200
+        assert {each.request("GET", "/health/ready").status for each in members} == {200}
+
+        archive = str(tmp_path / "older.tar.gz")  # with rows of a table that it does not know
+        last.command("backup", "create", archive, "--without-secrets")
+        last.command("backup", "verify", archive)
+
+        upgrade(last, members)
+        wait_for_migration(members)
+        until(lambda: all(each.request("GET", TARBALL).status == 404 for each in members), "closed")
+        assert "is inherited from hub1 on hub2, hub3" in last.command("doctor")
+    finally:
+        members.stop()
