@@ -24,7 +24,7 @@ ESSENTIAL = ("url", "behind_proxy", "backup_dir", "anonymous_read")
 
 # Declared first only because the defaults of other settings depend on it.
 _LISTED_LAST = "hex_test_mode"
-_HEAD = ("| Setting | Default | Description | Applied by | Scope |", "|---|---|---|---|---|")
+_HEAD = ("| Setting | Default | Description | Scope | Applied by |", "|---|---|---|---|---|")
 
 
 def reference() -> str:
@@ -64,7 +64,7 @@ def _render_row(name: str, setting: Declaration) -> str:
     unit = f" ({setting.unit})" if setting.unit else ""
     applied = "reload" if setting.live else "restart"
     scope = setting.scope + (", inherited" if setting.variable_name(name) in INHERITED else "")
-    return f"| {', '.join(names)} | {default}{unit} | {_escape(setting.meaning)} | {applied} | {scope} |"
+    return f"| {', '.join(names)} | {default}{unit} | {_escape(setting.meaning)} | {scope} | {applied} |"
 
 
 def _escape(text: str) -> str:

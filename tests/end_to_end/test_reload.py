@@ -50,6 +50,7 @@ def test_a_changed_settings_file_is_reloaded_without_a_restart(
     assert json.loads(output.stdout) == {
         "changed": ["REGISTRATION"],
         "needs_restart": ["STORAGE_TYPE", "S3_BUCKET"],
+        "differences": [],
     }
     assert may_sign_up(node)
 

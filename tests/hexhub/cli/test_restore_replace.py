@@ -34,8 +34,7 @@ async def restore(tmp_path):
     (data / "hexhub.toml").write_text("")
     (data / "passphrase").write_text("correct horse battery\n")
     arguments = (str(data / "backups/hub.tar.gz"), "--passphrase-file", str(data / "passphrase"))
-    async with operated(tmp_path / "source") as node:
-        node.hub.hub.access_settings.anonymous_read = "false"
+    async with operated(tmp_path / "source", anonymous_read="false") as node:
         assert (await node("backup", "create", *arguments)).code == 0
 
     def command(*more, **environ):
