@@ -9,11 +9,14 @@ import signal
 import time
 from contextlib import suppress
 
+from cluster.configuration import name_of
+from cluster.connection_manager import ADDRESSES, AddressBook
 from hexhub.backup.schedule import Schedule
 from hexhub.local import control_socket
 from tests.operator_model.ledger import ORGANIZATION, tarball_path
 from tests.operator_model.membership_steps import add_member, delete_departed, succeed
 from tests.operator_model.site import PATIENCE_S, USER
+from tests.ports import free_port
 from tests.support.polling import until
 
 UPLOAD_S_MAX = 20
@@ -74,6 +77,12 @@ def take_over(site, node):
     earlier = site.history.created_by(cluster)
     site.history.owners.add(cluster)
     succeed(node, *TAKE_OVER)
+    if not site.shares_backups:
+        for voter in site.live(site.voters):  # each may have to claim its own directory
+            succeed(voter, *TAKE_OVER)
+        # The leader's directory may be current, and then no backup is due.
+        time.sleep(1)  # file names have a resolution of one second
+        succeed(node, "backup", "run")
     until(lambda: site.history.created_by(cluster) - earlier, "backups resume", RESUME_S)
     site.backed_up = before
 
@@ -96,12 +105,7 @@ def _back_up_twice(node):
 def clone(site, random):
     """Start a copy of a running voter's volume with production's settings, and use it carelessly."""
     source = random.choice(site.live(site.voters))
-    copy = site.add_machine("staging")
-    source.process.send_signal(signal.SIGSTOP)
-    try:
-        _copy(source.data, copy.data)
-    finally:
-        source.process.send_signal(signal.SIGCONT)
+    copy = _copy_voter(site, source)
     site.check()  # production moves on
     copy.environment["NODE_NAME"] = random.choice(["staging", source.name])
     with suppress(AssertionError):  # it may refuse to start
@@ -110,6 +114,58 @@ def clone(site, random):
         use_carelessly(copy)
     copy.erase()
     succeed(source, *TAKE_OVER)  # the copy may have registered as a second writer
+
+
+def clone_cluster(site, random):
+    """Start copies of all voters, which reach only each other, and restart a production voter."""
+    if len(site.voters) < 2 or not all_running(site):
+        return False
+    succeed(site.voters[0], "cluster", "status", "--wait")
+    copies = {each.name: _copy_voter(site, each) for each in site.voters}
+    for name, copy in copies.items():
+        copy.environment |= {"NODE_NAME": name, "CLUSTER_DISCOVERY_TYPE": "nodes"}
+        _isolate(copy, copies)
+    site.check()  # production moves on
+    back_up(site, random)
+    for copy in copies.values():
+        copy.launch()
+    for copy in copies.values():
+        until(lambda copy=copy: copy.healthy_among(len(copies)), "the clones have a quorum")
+        if site.shares_backups:
+            until(lambda copy=copy: _started_stale(copy), "the clone is stale", PATIENCE_S)
+    use_carelessly(random.choice(list(copies.values())))
+    restarted = random.choice(site.voters)
+    assert restarted.stop() == 0
+    restarted.start()
+    site.check()
+    assert not any(map(_started_stale, site.voters))
+    for copy in copies.values():
+        copy.erase()
+    return succeed(restarted, *TAKE_OVER)  # a copy may have registered as a second writer
+
+
+def _copy_voter(site, source):
+    copy = site.add_machine("staging")
+    source.process.send_signal(signal.SIGSTOP)
+    try:
+        _copy(source.data, copy.data)
+    finally:
+        source.process.send_signal(signal.SIGCONT)
+    return copy
+
+
+def _isolate(copy, copies):
+    """Replace production's addresses, as a separate network with the same addresses would."""
+    del copy.environment["CLUSTER_NODES"]
+    ports = {name: int(each.environment["CLUSTER_PORT"]) for name, each in copies.items()}
+    book = AddressBook(copy.data / "cluster" / ADDRESSES)
+    book.update(
+        {each: ("127.0.0.1", ports.get(name_of(each)) or free_port()) for each in book.addresses}
+    )
+
+
+def _started_stale(node):
+    return node.operator("GET", "/cluster")["started_stale"]
 
 
 def roll_back_follower(site, random):

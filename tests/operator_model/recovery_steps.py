@@ -16,7 +16,7 @@ def restore_intact(site, random):
         return False
     if site.backed_up is None:
         back_up(site, random)
-    backup, restored = site.backups / site.history.names()[-1], random.choice(site.voters)
+    backup, restored = site.history.newest(), random.choice(site.voters)
     mistake = until(lambda: site.publisher.publish(site.front), "a publish succeeds")
     with site.publisher.paused():
         assert set(Members(site.voters).stop()) == {0}
@@ -26,6 +26,27 @@ def restore_intact(site, random):
     _return_and_rejoin(site, restored, old_voters)
     assert {each.status(tarball_path(mistake), site.key) for each in site.members} == {404}
     return True
+
+
+def restore_after_the_others(site, random):
+    """Lose every disk. The other voters restart empty before one is restored, and then join it."""
+    if site.shares_backups or len(site.voters) < 2:
+        return False
+    back_up(site, random)
+    site.form_ring()
+    restored = random.choice(site.voters)
+    with site.publisher.paused():
+        for member in site.members:
+            member.erase()
+        site.replicas, site.ledger = [], site.backed_up.copy()
+        for voter in site.voters:
+            if voter is not restored:
+                voter.start()
+                assert voter.status("/health/read") == 503
+        restored.command("backup", "restore", str(site.backups), *site.passphrase_option)
+        restored.start()
+    site.wait_until_ready()
+    return take_over(site, restored)
 
 
 def recover(site, random):

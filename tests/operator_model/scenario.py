@@ -15,6 +15,7 @@ from tests.operator_model import (
     recovery_steps,
     replacement_steps,
 )
+from tests.operator_model.manual_site import ManualSite
 from tests.operator_model.site import Site
 from tests.programs import require
 
@@ -35,6 +36,7 @@ WEIGHTS = {
     data_steps.sweep: 2,
     data_steps.back_up: 2,
     data_steps.clone: 2,
+    data_steps.clone_cluster: 2,
     data_steps.roll_back_follower: 2,
     data_steps.roll_back: 2,
     data_steps.restore: 2,
@@ -43,10 +45,14 @@ WEIGHTS = {
     replacement_steps.replace_dead_by_command: 3,
     recovery_steps.restore_intact: 3,
     recovery_steps.recover: 3,
+    recovery_steps.restore_after_the_others: 4,
+}
+DRILLS = {
     drill_steps.drill_untouched: 1,
     drill_steps.drill_carelessly: 1,
     drill_steps.drill_with_takeover: 1,
 }
+"""These use production's backup directory from another machine."""
 
 
 def run(seed, folder, opening=()):
@@ -56,7 +62,9 @@ def run(seed, folder, opening=()):
     """
     require("nginx")
     random, steps = Random(seed), []
-    site = Site(folder, with_bucket=seed % 4 == 0)  # S3 doubles the cost of a seed
+    topology = ManualSite if seed % 4 == 3 else Site
+    weights = WEIGHTS | DRILLS if topology.shares_backups else WEIGHTS
+    site = topology(folder, with_bucket=seed % 4 == 0)  # S3 doubles the cost of a seed
     try:
         site.open()
         for _ in range(2 if opening else random.choice([0, 2, 2])):
@@ -66,7 +74,7 @@ def run(seed, folder, opening=()):
             assert step(site, random) is not False, "the step does not apply"
             site.check()
         while len(steps) < STEPS:
-            (step,) = random.choices(list(WEIGHTS), list(WEIGHTS.values()))
+            (step,) = random.choices(list(weights), list(weights.values()))
             steps.append(step.__name__)
             if step(site, random) is False:
                 steps.pop()

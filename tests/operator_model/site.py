@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.end_to_end.minio import Minio
 from tests.operator_model import front
-from tests.operator_model.backup_history import KEEP, BackupHistory
+from tests.operator_model.backup_history import KEEP, BackupHistories
 from tests.operator_model.ledger import (
     ORGANIZATION,
     UNREACHABLE,
@@ -82,13 +82,17 @@ class Machine(MemberNode):
 
 
 class Site:
+    """All machines have equal settings, and share one backup directory."""
+
+    shares_backups = True
+
     def __init__(self, folder, *, with_bucket):
         self.folder = folder
-        self.backups, self.passphrase = folder / "backups", folder / "passphrase"
-        self.backups.mkdir()
+        self.passphrase = folder / "passphrase"
         self.passphrase.write_text("correct horse battery\n")
         self.passphrase_option = ("--passphrase-file", str(self.passphrase))
-        self.history = BackupHistory(self.backups)
+        self.history = BackupHistories()
+        self.history.watch(folder / "backups")
         self._stack = ExitStack()
         self.bucket = Minio(folder / "minio") if with_bucket else None
         if self.bucket:
@@ -102,7 +106,7 @@ class Site:
             "BEHIND_PROXY": "127.0.0.1",
             "CLUSTER_NODES": ",".join(listed),  # the manual requires it behind a load balancer
             "RATE_LIMITS": "false",
-            "HEXHUB_BACKUP_DIR": str(self.backups),
+            "HEXHUB_BACKUP_DIR": str(folder / "backups"),
             "HEXHUB_BACKUP_KEEP": str(KEEP),
             "HEXHUB_BACKUP_PASSPHRASE_FILE": str(self.passphrase),
         }
@@ -125,7 +129,7 @@ class Site:
             assert self.publisher.publish(first)
         self.public_key = first.request("GET", "/public_key", key=self.key).body
         self.history.owners.add(first.cluster_id())
-        until(self.history.names, "the first scheduled backup", PATIENCE_S)
+        until(self.history.newest, "the first scheduled backup", PATIENCE_S)
         self.history.check()
         self.front = self._stack.enter_context(
             front.running(first, self._http_ports.values(), self.folder / "nginx")
@@ -154,6 +158,11 @@ class Site:
             settings["CLUSTER_PORT"] = str(self._cluster_ports[name])
         self.machines.append(Machine(folder, name, self.settings | settings))
         return self.machines[-1]
+
+    @property
+    def backups(self):
+        """The directory with the newest backup."""
+        return self.history.newest().parent
 
     def unused_names(self):
         used = {each.name for each in self.members + self.departed}

@@ -3,17 +3,18 @@
 import pytest
 
 from tests.operator_model import scenario
-from tests.operator_model.data_steps import migrate
+from tests.operator_model.data_steps import clone_cluster, migrate
 from tests.operator_model.drill_steps import drill_carelessly, drill_untouched, drill_with_takeover
-from tests.operator_model.recovery_steps import recover, restore_intact
+from tests.operator_model.recovery_steps import recover, restore_after_the_others, restore_intact
 from tests.operator_model.replacement_steps import replace_dead, replace_dead_by_command
 
 OPENINGS = {
     0: (migrate, drill_untouched, drill_carelessly),  # this seed has a bucket
-    1: (replace_dead, restore_intact),
+    1: (replace_dead, restore_intact, clone_cluster),
     2: (replace_dead_by_command, recover, drill_with_takeover),
+    3: (restore_after_the_others, clone_cluster),  # this seed has the manual's topology
 }
-"""The steps that can put two hubs behind one URL, which three random sequences would miss."""
+"""The steps that can put two hubs behind one URL, which four random sequences would miss."""
 
 
 @pytest.mark.parametrize("seed", OPENINGS)
