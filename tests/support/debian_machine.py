@@ -67,10 +67,10 @@ class DebianMachine:
     """Runs scripts in a fresh root shell, whose directory is shared with the test."""
 
     def __init__(self, pid: int) -> None:
-        self._pid = pid
+        self.pid = pid
 
     def try_run(self, script: str) -> Output:
-        spaces = [f"--{option}=/proc/{self._pid}/ns/{name}" for option, name in _NAMESPACES]
+        spaces = [f"--{option}=/proc/{self.pid}/ns/{name}" for option, name in _NAMESPACES]
         shell = ["bash", "-euo", "pipefail", "-c", f"cd /run/shared\n{script}"]
         environment = {"PATH": PATH, "HOME": "/run/home", "LANG": "C.UTF-8"}
         return run(["nsenter", *spaces, *shell], cwd=ROOT, environment=environment)
