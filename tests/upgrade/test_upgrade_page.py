@@ -61,7 +61,7 @@ def test_the_procedure_and_its_rollback(tmp_path, count, release):
             run_block(wait, node, ROOT, tmp_path)
         wait_for_migration(members)
         shown = run_block(status, order[-1], ROOT, tmp_path)
-        assert shown.count(f" {__version__}") == count
+        assert shown.partition("VERSION")[2].count(f" {__version__}") == count
         assert "no migration is pending" in shown
         for node in members:
             assert "no outstanding action" in run_block(doctor, node, ROOT, tmp_path)
