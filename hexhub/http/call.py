@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from aiohttp.web import BaseRequest, StreamResponse
 
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.formats import ip_addresses
@@ -68,6 +69,11 @@ class Call:
             if name in source:
                 return source[name]
         return None
+
+    @property
+    def viewer(self) -> Viewer:
+        """The actor with the hub's read mode, as package lookups require."""
+        return Viewer(self.actor, self.hub.anonymous)
 
     @property
     def origin(self) -> Origin:

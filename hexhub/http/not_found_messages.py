@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 
 from cluster import ClusterError, View
-from hexhub.domain.accounts import users
+from hexhub.domain.accounts import users, viewers
 from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
 from hexhub.formats.control_characters import for_terminal
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, Organization, Package, Release
+from hexhub.schema import PUBLIC, Organization
 
 SHOWN_MAX = 80  # characters
 
@@ -26,7 +26,7 @@ def describe(call: Call) -> str | None:
     repository = path.get("repository", PUBLIC).removeprefix("hexpm:")
     organization = path.get("organization", repository)
     with suppress(ClusterError), call.hub.store.view() as view:
-        if organization not in packages.repositories(view, call.actor):
+        if organization not in (PUBLIC, *viewers.repositories(view, call.viewer)):
             return f"There is no organization {_truncate(organization)}, or you are not a member."
         if "name" in path and (text := _package(view, call, repository)) is not None:
             return text
@@ -38,11 +38,11 @@ def describe(call: Call) -> str | None:
 def _package(view: View, call: Call, repository: str) -> str | None:
     name, version = call.path["name"], call.path.get("version")
     package = _truncate(name if repository == PUBLIC else f"{repository}/{name}")
-    if view.get(Package, repository, name) is None:
+    if packages.get(view, call.viewer, repository, name) is None:
         return f"There is no package {package}."
     if version is None:
         return None
-    release = view.get(Release, repository, name, version)
+    release = packages.get_visible_release(view, call.viewer, repository, name, version)
     if release is None:
         return no_version_message(package, version)
     if not release.has_docs and call.route.pattern.endswith(("/docs", "/docs/download")):

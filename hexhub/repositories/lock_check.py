@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING
 
 from hexhub.derived import time_slices
 from hexhub.derived.active_rules import ActiveRules
+from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import advisories, hosted_verdicts, registry
 from hexhub.domain.projects import accepted_advisories, lock_findings
 from hexhub.domain.projects.lock_findings import (
@@ -59,6 +61,8 @@ class RegistryFacts:
     package: RegistryPackage | None = None
     release: RegistryRelease | None = None
     own: bool = False
+    hidden: bool = False
+    """Whether the package is hosted here, and the viewer may not see it."""
     not_checked: str | None = None
     stale: bool = False
     removed: bool = False
@@ -77,8 +81,14 @@ class LockCheck:
     """Serves one request or one pass over many lock files, and caches its registry data."""
 
     def __init__(
-        self, store: Store, rules: ActiveRules, upstreams: NamedUpstreams, timings: Timings
+        self,
+        store: Store,
+        rules: ActiveRules,
+        upstreams: NamedUpstreams,
+        timings: Timings,
+        viewer: Viewer = viewers.OPERATOR,
     ) -> None:
+        self._viewer = viewer
         self._timings = timings
         self._store = store
         self._rules = rules
@@ -86,15 +96,19 @@ class LockCheck:
         self._cached: dict[LockedRelease, RegistryFacts] = {}
         self._upgrades: dict[tuple[PackageKey, frozenset[str]], lock_findings.Upgrades] = {}
 
+    def for_viewer(self, viewer: Viewer) -> LockCheck:
+        """Return a check that treats the hosted packages hidden from a viewer as missing."""
+        return LockCheck(self._store, self._rules, self._upstreams, self._timings, viewer)
+
     async def check(
         self,
         releases: Sequence[LockedRelease],
-        may_see: Callable[[str], bool],
+        in_scope: Callable[[str], bool],
         organization: str | None = None,
         project: str = "",
     ) -> list[CheckedRelease]:
         """Return each release with its findings, applying the project's accepted advisories."""
-        facts = await self.load(releases, may_see)
+        facts = await self.load(releases, in_scope)
         accepted: Mapping[str, AcceptedAdvisory] = {}
         if organization is not None:
             with self._store.view() as view:
@@ -137,7 +151,7 @@ class LockCheck:
         elif facts.package is not None and facts.release is not None:
             found = lock_findings.of_release(locked, facts.package, facts.release)
         else:
-            found = _stored_advisories(view, locked)
+            found = [] if facts.hidden else _stored_advisories(view, locked)
         # Without a release, the other rules block only because its data is missing.
         verdict = facts.verdict
         is_denied = verdict.rule is not None and verdict.rule.kind == "deny"
@@ -164,7 +178,8 @@ class LockCheck:
         if facts.release is not None and not lock_findings.checksum_differs(locked, facts.release):
             return None
         key = (locked.organization, locked.name)
-        if view.get(Removed, *key, locked.version) or view.get(Removed, *key, ""):
+        removal = view.get(Removed, *key, locked.version) or view.get(Removed, *key, "")
+        if removal and viewers.may_see(view, self._viewer, *key):
             return Finding("removed", "high", "administrator", "removed by an administrator")
         if facts.removed:
             return Finding("removed", "high", "upstream", "removed from the upstream")
@@ -207,11 +222,11 @@ class LockCheck:
         return replace(checked, clean=clean, held_by=held_by)
 
     async def load(
-        self, releases: Sequence[LockedRelease], may_see: Callable[[str], bool]
+        self, releases: Sequence[LockedRelease], in_scope: Callable[[str], bool]
     ) -> dict[LockedRelease, RegistryFacts]:
         """Load the registry data of each release.
 
-        An organization that the caller may not see looks exactly like a third-party repository.
+        A repository that is not `in_scope` looks exactly like a third-party repository.
         """
         found: dict[LockedRelease, RegistryFacts] = {}
         remote: dict[Mirror, list[LockedRelease]] = defaultdict(list)
@@ -220,7 +235,7 @@ class LockCheck:
         def load_local(each: LockedRelease) -> None:
             upstream = named.get(each.organization)
             mirror = upstream.mirror if upstream else self._upstreams.mirror(PUBLIC)
-            if not may_see(upstream.row.organization if upstream else each.organization):
+            if not in_scope(upstream.row.organization if upstream else each.organization):
                 found[each] = RegistryFacts(not_checked=OTHER_REPOSITORY)
             elif facts := self._cached.get(each) or (not upstream and self._local(each, mirror)):
                 found[each] = self._remember(each, facts)
@@ -271,6 +286,11 @@ class LockCheck:
             return None
         with self._store.view() as view:
             hosted = view.get(Package, repository, name)
+            if not viewers.may_see(view, self._viewer, repository, name):
+                if repository != PUBLIC:
+                    return RegistryFacts(not_checked=OTHER_REPOSITORY)
+                if hosted is not None:
+                    return RegistryFacts(hidden=True, not_checked=None if public else NO_UPSTREAM)
             package = registry.package(view, repository, name, locked.version)
             rules, now = self._rules.for_repository(repository), self._rules.now()
             verdict = hosted_verdicts.of_release(view, rules, repository, name, locked.version, now)

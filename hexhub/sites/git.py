@@ -126,7 +126,7 @@ async def receive_pack(call: Call) -> StreamResponse:
 
 async def _permitted_commits(call: Call) -> Commits | None:
     key = archives.repository(call), call.path["name"].removesuffix(".git")
-    releases = await asyncio.to_thread(git_releases.permitted, call.hub, *key)
+    releases = await asyncio.to_thread(git_releases.permitted, call.hub, call.viewer, *key)
     return None if releases is None else await call.hub.files.git.commits(releases)
 
 

@@ -24,7 +24,7 @@ from hexhub.http.routes import Access, Handler, Route, Routes
 from hexhub.schema import PUBLIC, Policy
 from hexhub.sites import repo_mirror
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
-from hexhub.sites.shared import archives
+from hexhub.sites.shared import archives, visibility
 
 READER = Access("who may fetch from the repository")
 ANYONE = Access("anyone")
@@ -76,8 +76,8 @@ async def _require_fetch(call: Call) -> None:
     if call.hub.anonymous.reads(archives.repository(call)):
         call.ignores_credential = True
         return
-    if call.hub.test_mode and call.route.pattern.startswith("/repo/"):
-        return  # the Hex client's suite fetches from organizations without credentials
+    if archives.viewer(call).is_operator:
+        return
     actor = await _actor(call)
     mirrored = call.hub.mirror is not None and call.hub.anonymous.reads_mirror
     with call.hub.store.view() as view:
@@ -131,7 +131,9 @@ async def registry(call: Call) -> StreamResponse:
         return await repo_mirror.serve_transparent(call, mirror, path, archives.cache_scope(call))
     archives.allow_caching(call, name or "")
     with repo_mirror.report_refusals(call):
-        signed = await call.hub.registry.filtered.get(archives.repository(call), path)
+        signed = await visibility.registry_resource(
+            call.hub, archives.viewer(call), archives.repository(call), path
+        )
     headers = {
         "Content-Type": OCTETS,
         "Cache-Control": f"{archives.cache_scope(call)}, {REVALIDATE}",

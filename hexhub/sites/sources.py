@@ -12,7 +12,8 @@ from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError, View
 from hexhub.derived import invalidation, table_scans
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import permissions, viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.operations.sources import NotAllowed, require_allowed
 from hexhub.errors import (
     BadRequest,
@@ -39,7 +40,7 @@ from hexhub.mirror.sources.origin import NeedsCredentials
 from hexhub.mirror.sources.repositories import COMMIT
 from hexhub.schema import PUBLIC, SourceFile, SourceRepository
 from hexhub.sites import repo_mirror
-from hexhub.sites.shared import archives, projects_locks, source_content
+from hexhub.sites.shared import projects_locks, source_content
 
 READER = Access("who may read the mirror")
 ANYONE = Access("anyone")
@@ -314,15 +315,11 @@ async def _plan(call: Call) -> DownloadPlan:
             raise NotFound("Only repositories with an HTTP or HTTPS URL are mirrored.")
         return await call.hub.sources.plan_commit(url, version, call.query.get("directory", ""))
     repository, name = source_content.parse_package(call.hub, name)
-    if repository != PUBLIC:
-        await _require_fetch(call, repository)
-    hosted = repository != PUBLIC or archives.may_read_hosted(call)
-    return await source_content.plan_release(
-        call.hub, repository, name, version, may_read_hosted=hosted
-    )
+    viewer = call.viewer if repository == PUBLIC else await _require_fetch(call, repository)
+    return await source_content.plan_release(call.hub, viewer, repository, name, version)
 
 
-async def _require_fetch(call: Call, repository: str) -> None:
+async def _require_fetch(call: Call, repository: str) -> Viewer:
     """Raise NotFound, as for an unknown repository, unless the caller may download its packages."""
     if auth.header(call) is None:
         raise NotFound
@@ -333,6 +330,7 @@ async def _require_fetch(call: Call, repository: str) -> None:
             view, actor, permissions.governing_repository(view, repository)
         ):
             raise NotFound
+    return viewers.authenticated(actor)
 
 
 def _platform(call: Call) -> str:

@@ -25,8 +25,9 @@ class AnonymousAccess:
         return "public" if self.reads(repository) else "private"
 
 
+CLOSED = AnonymousAccess(reads_hosted=False, reads_mirror=False)
 BY_SETTING = {
     "true": AnonymousAccess(reads_hosted=True, reads_mirror=True),
     "mirror": AnonymousAccess(reads_hosted=False, reads_mirror=True),
-    "false": AnonymousAccess(reads_hosted=False, reads_mirror=False),
+    "false": CLOSED,
 }

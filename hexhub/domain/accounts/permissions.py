@@ -258,12 +258,7 @@ def governing_repository(view: View, repository: str) -> str:
     return upstream.organization if upstream else repository
 
 
-def may_see(view: View, actor: Actor, repository: str) -> bool:
-    """Whether the repository is visible to the actor."""
-    return repository == PUBLIC or _has_access(view, actor, repository, "read")
-
-
-def _has_access(view: View, actor: Actor, organization: str, role: str) -> bool:
+def has_access(view: View, actor: Actor, organization: str, role: str) -> bool:
     """Whether the organization exists and the actor has this role in it.
 
     Both rows are always read, so that response time does not reveal a hidden organization.
@@ -303,7 +298,7 @@ def require_access(view: View, actor: Actor, repository: str, role: str = "read"
         if role != "read":
             raise Forbidden(NOT_ALLOWED)
         return
-    if not _has_access(view, actor, repository, role):
+    if not has_access(view, actor, repository, role):
         if actor.organization == repository:  # no need to hide an organization from its own key
             raise Forbidden(organization_keys.NO_ADMINISTRATOR)
         raise NotFound
@@ -331,7 +326,7 @@ def may_fetch(view: View, actor: Actor, repository: str) -> bool:
         return False
     if not allows(actor, "repository", repository):
         return False
-    return _has_access(view, actor, repository, "read")
+    return has_access(view, actor, repository, "read")
 
 
 def is_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> bool:

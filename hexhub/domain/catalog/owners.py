@@ -7,6 +7,7 @@ from datetime import datetime
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations, permissions, users
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages, publishing_rules
 from hexhub.domain.core import audit, audit_params, mail_queue
 from hexhub.domain.core.actors import Actor
@@ -23,9 +24,9 @@ def all_of(view: View, package: Package) -> list[Owner]:
     return list(view.scan(Owner, package.repository, package.name))
 
 
-def find(view: View, actor: Actor, repository: str, name: str, who: str) -> Owner:
+def find(view: View, viewer: Viewer, repository: str, name: str, who: str) -> Owner:
     """One owner, by user name or public address. Raises NotFound."""
-    package = packages.find(view, actor, repository, name)
+    package = packages.find(view, viewer, repository, name)
     username = who if view.get(Organization, who) else users.find_public(view, who).username
     owner = view.get(Owner, package.repository, package.name, username)
     if owner is None:

@@ -1,4 +1,4 @@
-"""Looks up packages, their releases and the repositories visible to an actor."""
+"""Looks up packages and their releases for a viewer."""
 
 from __future__ import annotations
 
@@ -10,24 +10,38 @@ from typing import Any
 import msgspec
 
 from cluster import View
-from hexhub.domain.accounts import permissions
-from hexhub.domain.core.actors import Actor
+from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.errors import NotFound
 from hexhub.formats import version
-from hexhub.schema import PUBLIC, Membership, Organization, Owner, Package, Release, User
+from hexhub.schema import PUBLIC, Membership, Owner, Package, Release, User
 
 RECENT_MAX = 100
 """The number of releases inspected to find a package's publishers."""
 
 
-def find(view: View, actor: Actor, repository: str, name: str) -> Package:
-    """A package that this actor may see. Raises NotFound."""
-    if not permissions.may_see(view, actor, repository):
-        raise NotFound
-    package = view.get(Package, repository, name)
+def get(view: View, viewer: Viewer, repository: str, name: str) -> Package | None:
+    """Return a hosted package, or None if it is missing or hidden from the viewer."""
+    if not viewers.may_see(view, viewer, repository, name):
+        return None
+    return view.get(Package, repository, name)
+
+
+def find(view: View, viewer: Viewer, repository: str, name: str) -> Package:
+    """Return a hosted package that the viewer may see. Raises NotFound."""
+    package = get(view, viewer, repository, name)
     if package is None:
         raise NotFound
     return package
+
+
+def get_visible_release(
+    view: View, viewer: Viewer, repository: str, name: str, version: str
+) -> Release | None:
+    """Return a published release, or None if it is missing or hidden from the viewer."""
+    if not viewers.may_see(view, viewer, repository, name):
+        return None
+    return get_release(view, repository, name, version)
 
 
 def get_release(view: View, repository: str, name: str, version: str) -> Release | None:
@@ -89,17 +103,3 @@ def latest(releases_: Iterable[Release]) -> Release | None:
 def latest_stable(releases_: Iterable[Release]) -> Release | None:
     """From releases sorted newest first: the newest that is not a pre-release."""
     return next((r for r in releases_ if version.is_stable(r.version)), None)
-
-
-def repositories(view: View, actor: Actor) -> list[str]:
-    """The repositories that this actor can see: the public one, then others by name."""
-    if actor.is_job:
-        others = sorted(permissions.job_repositories(actor) - {PUBLIC})
-    elif actor.organization is not None:
-        others = [actor.organization]
-    elif actor.user is not None:
-        members = view.find(Membership, "user", actor.user.username)
-        others = sorted(member.organization for member in members)
-    else:
-        others = []
-    return [PUBLIC, *(name for name in others if view.get(Organization, name))]

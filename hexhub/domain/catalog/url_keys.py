@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from cluster import Transaction
+from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.permissions import BADGE, FEED
 from hexhub.domain.auth import keys
 from hexhub.domain.catalog import packages
@@ -28,7 +29,7 @@ def create(
     """
     if origin.actor.user is None:
         raise NotFound
-    packages.find(tx, origin.actor, repository, name)
+    packages.find(tx, viewers.authenticated(origin.actor), repository, name)
     if kind not in (FEED, BADGE):
         raise Invalid({"kind": f"must be {FEED} or {BADGE}"})
     about = name if repository == PUBLIC else f"{repository}-{name}"

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.core import events, mail_queue
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.projects.lock_findings import (
@@ -207,12 +207,15 @@ def add_to_digests(
         user = tx.get(User, username)
         if user is None:
             continue
-        actor = Actor(user=user)
+        viewer = viewers.authenticated(Actor(user=user))
         lines = [
             format_finding(lock, result, finding)
             for result, finding in new_findings
-            if permissions.may_see(
-                tx, actor, permissions.governing_repository(tx, result.release.organization)
+            if viewers.may_see(
+                tx,
+                viewer,
+                permissions.governing_repository(tx, result.release.organization),
+                result.release.name,
             )
         ]
         if not lines:
@@ -240,8 +243,9 @@ def _organizations_of(view: View, line: str) -> tuple[str, ...]:
 
 def _may_read(view: View, username: str, line: str) -> bool:
     """Whether the user still has access to a finding, which can wait a day for its digest."""
-    names, actor = _organizations_of(view, line), Actor(user=view.get(User, username))
-    return bool(names) and all(permissions.may_see(view, actor, name) for name in names)
+    names = _organizations_of(view, line)
+    viewer = viewers.authenticated(Actor(user=view.get(User, username)))
+    return bool(names) and all(viewers.may_see(view, viewer, name, None) for name in names)
 
 
 def send_digests(tx: Transaction, usernames: Iterable[str], now: datetime) -> None:

@@ -13,7 +13,8 @@ from datetime import datetime, timedelta
 from enum import Flag, auto
 
 from cluster import View
-from hexhub.domain.catalog import packages, publishing_rules, quotas, resolver
+from hexhub.domain.accounts import viewers
+from hexhub.domain.catalog import publishing_rules, quotas, resolver
 from hexhub.domain.core import provenance, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.operations import locks
@@ -142,7 +143,7 @@ def _check_not_private(view: View, submission: Submission, package: Package | No
     release, publisher = submission.release, submission.publisher
     if package is None and release.repository == PUBLIC and publisher is not None:
         # Only the publisher's own organizations: a refusal would disclose another one's names.
-        organizations = set(packages.repositories(view, publisher)) - {PUBLIC}
+        organizations = set(viewers.repositories(view, viewers.authenticated(publisher))) - {PUBLIC}
         upstream_names.check_not_private(view, release.package, sorted(organizations))
 
 

@@ -19,6 +19,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import approvals_eligibility, permissions
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import packages, publishing_rules
 from hexhub.domain.core import (
@@ -199,7 +200,7 @@ def find_visible(
     view: View, actor: Actor, repository: str, name: str, version: str
 ) -> StagedRelease:
     """A staged release, if the actor may publish the package. Raises NotFound."""
-    if not _may_see(view, actor, repository, name):
+    if not _maintains(view, actor, repository, name):
         raise NotFound
     return find(view, repository, name, version)
 
@@ -207,15 +208,15 @@ def find_visible(
 def is_staged(view: View, actor: Actor, repository: str, name: str, version: str) -> bool:
     """Whether the version is staged and visible to the actor. Raises BadRequest."""
     row = view.get(StagedRelease, repository, name, str(releases.parse_version(version)))
-    return row is not None and _may_see(view, actor, repository, name)
+    return row is not None and _maintains(view, actor, repository, name)
 
 
-def find_any(view: View, actor: Actor, repository: str, name: str, version: str) -> Release:
-    """A release that the actor may see, published or not. Raises BadRequest, NotFound."""
+def find_any(view: View, viewer: Viewer, repository: str, name: str, version: str) -> Release:
+    """A release that the viewer may see, published or not. Raises BadRequest, NotFound."""
     row = view.get(StagedRelease, repository, name, str(releases.parse_version(version)))
-    if row is not None and _may_see(view, actor, repository, name):
+    if row is not None and _maintains(view, viewer.actor, repository, name):
         return row.release
-    return releases.find(view, actor, repository, name, version)
+    return releases.find(view, viewer, repository, name, version)
 
 
 def list_stored(view: View, repository: str | None) -> Iterator[StagedRelease]:
@@ -230,11 +231,11 @@ def list_visible(
     """Like `list_stored`, for the packages that the actor may publish."""
     rows = list_stored(view, repository)
     return (
-        current(view, row) for row in rows if _may_see(view, actor, row.repository, row.package)
+        current(view, row) for row in rows if _maintains(view, actor, row.repository, row.package)
     )
 
 
-def _may_see(view: View, actor: Actor, repository: str, name: str) -> bool:
+def _maintains(view: View, actor: Actor, repository: str, name: str) -> bool:
     return permissions.is_owner(view, actor, repository, name, "maintainer")
 
 

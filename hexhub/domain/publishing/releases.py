@@ -9,6 +9,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import packages, publishing_rules, quotas
 from hexhub.domain.core import audit, audit_params, mail_queue, objects, provenance, validation
@@ -40,13 +41,13 @@ class Published:
     replaced: bool
 
 
-def find(view: View, actor: Actor, repository: str, name: str, version: str) -> Release:
-    """Return a release that is visible to the actor.
+def find(view: View, viewer: Viewer, repository: str, name: str, version: str) -> Release:
+    """Return a release that is visible to the viewer.
 
     Raises BadRequest for an invalid version, which takes precedence over NotFound.
     """
     parsed = parse_version(version)
-    package = packages.find(view, actor, repository, name)
+    package = packages.find(view, viewer, repository, name)
     return _get(view, package, parsed)
 
 

@@ -390,7 +390,7 @@ def _fetches(view: View, origin: Origin, repository: str, given: object) -> tupl
     if not isinstance(given, list) or not all(isinstance(each, str) for each in given):
         raise Invalid({"repositories": "must be names of organizations"})
     for each in given:
-        readable = origin.operator or permissions.may_see(view, origin.actor, each)
+        readable = origin.operator or permissions.has_access(view, origin.actor, each, "read")
         if each == PUBLIC or view.get(Organization, each) is None or not readable:
             raise Invalid({"repositories": f"no organization {each} that you can see"})
         if not may_grant(each):

@@ -61,7 +61,7 @@ async def of_organization(call: Call) -> StreamResponse:
 async def of_package(call: Call) -> StreamResponse:
     """List a package's audit records, without the owners' events for other readers."""
     with call.hub.store.view() as view:
-        package = packages.find(view, call.actor, repository(call), call.path["name"])
+        package = packages.find(view, call.viewer, repository(call), call.path["name"])
         manages = permissions.is_owner(
             view, call.actor, package.repository, package.name, "maintainer"
         )

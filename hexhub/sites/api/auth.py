@@ -5,14 +5,15 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import permissions, viewers
+from hexhub.domain.catalog import packages
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import BadRequest, Forbidden, Unauthenticated
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Organization, Package
+from hexhub.schema import PUBLIC, Organization
 from hexhub.sites.api import access, rate_limiting
 from hexhub.sites.api.pipeline import api
 
@@ -65,7 +66,8 @@ def _has_access(view: View, actor: Actor, domain: str, resource: str | None) -> 
         )
     if domain == "package" and resource is not None:
         repository, _, name = resource.partition("/")
-        return view.get(Package, repository, name) is not None and permissions.is_owner(
+        package = packages.get(view, viewers.authenticated(actor), repository, name)
+        return package is not None and permissions.is_owner(
             view, actor, repository, name, "maintainer"
         )
     return True

@@ -30,7 +30,7 @@ async def show(call: Call) -> StreamResponse:
     """Redirect to the documentation archive."""
     path = call.path
     with call.hub.store.view() as view:
-        release = releases.find(view, call.actor, repository(call), path["name"], path["version"])
+        release = releases.find(view, call.viewer, repository(call), path["name"], path["version"])
     if not release.has_docs:
         raise NotFound
     return Response(
@@ -51,7 +51,7 @@ async def publish(call: Call) -> StreamResponse:
     hub, path = call.hub, call.path
     with hub.store.view() as view:
         permissions.require_owner(view, call.actor, repository(call), path["name"], "maintainer")
-        approvals.find_any(view, call.actor, repository(call), path["name"], path["version"])
+        approvals.find_any(view, call.viewer, repository(call), path["name"], path["version"])
     async with bodies.spool_upload(call) as spooled:
         await parse_in_thread(call, spooled, docs_archive.check)
         release = await hub.store.transact_after(

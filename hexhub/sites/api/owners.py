@@ -27,7 +27,7 @@ async def index(call: Call) -> StreamResponse:
     """All owners with their levels, by name."""
     hub = call.hub
     with hub.store.view() as view:
-        package = packages.find(view, call.actor, repository(call), call.path["name"])
+        package = packages.find(view, call.viewer, repository(call), call.path["name"])
     found = await table_scans.collect_rows(hub.store, Owner, package.repository, package.name)
     value = await time_slices.read(
         hub.store, found, lambda view, owner: render.owner_full(hub, view, owner)
@@ -41,7 +41,7 @@ async def show(call: Call) -> StreamResponse:
     """Return an owner."""
     with call.hub.store.view() as view:
         who = _resolve_owner(view, call.path["who"])
-        owner = owners.find(view, call.actor, repository(call), call.path["name"], who)
+        owner = owners.find(view, call.viewer, repository(call), call.path["name"], who)
         value = render.owner_full(call.hub, view, owner)
     return responses.resource(call, value)
 

@@ -9,17 +9,17 @@ from aiohttp.web import StreamResponse
 
 from cluster import View
 from hexhub.derived import time_slices
-from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
 from hexhub.http import negotiation, responses
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Package
+from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query
 from hexhub.sites.api import access, paging, render, upstream
 from hexhub.sites.api.pipeline import api, repository
+from hexhub.sites.shared.visible_lists import VisibleLists
 
 routes = Routes(api)
 
@@ -43,18 +43,14 @@ def cache_scope(call: Call, in_repository: str) -> str:
 @routes.get("/repos/{repository}/packages", allow=access.READER)
 async def index(call: Call) -> StreamResponse:
     """Packages that match `search`, sorted and paged."""
-    hub, today = call.hub, call.now.date()
-    with hub.store.view() as view:
-        repositories = packages.repositories(view, call.actor)
-        if "repository" in call.path:
-            repositories = [repository(call)]
-            if not permissions.may_see(view, call.actor, repositories[0]):
-                raise NotFound
+    hub = call.hub
+    lists = VisibleLists(call, [repository(call)] if "repository" in call.path else None)
+    repositories = lists.repositories
+    if not repositories:
+        raise NotFound
     text, sort = call.parameter("search"), call.parameter("sort")
     wanted = Query.parse(text if isinstance(text, str) else "")
-    found = await hub.search.packages.find(
-        repositories, wanted, SORTS.get(str(sort), "name"), today
-    )
+    found = await lists.packages(wanted, SORTS.get(str(sort), "name"))
     page, per_page = paging.page(call), paging.per_page(call)
     if repositories == [PUBLIC] and (hub.mirror is None or not text):
         _allow_caching(call, "")
@@ -71,7 +67,7 @@ async def index(call: Call) -> StreamResponse:
 
 def _list_entry(call: Call, view: View, listed: PackageSummary) -> bytes | None:
     """Return an encoded list entry, or None if the package was just deleted."""
-    package, today = view.get(Package, *listed.key), call.now.date()
+    package, today = packages.get(view, call.viewer, *listed.key), call.now.date()
     if package is None:
         return None
 
@@ -93,7 +89,7 @@ async def show(call: Call) -> StreamResponse:
     hub, today = call.hub, call.now.date()
 
     def read(view: View) -> responses.Encoded:
-        package = packages.find(view, call.actor, repository(call), call.path["name"])
+        package = packages.find(view, call.viewer, repository(call), call.path["name"])
 
         def encoded() -> responses.Encoded:
             value = render.package_show(hub, view, package, today)

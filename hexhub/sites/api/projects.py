@@ -52,7 +52,9 @@ async def index(call: Call) -> StreamResponse:
     _require(call)
     name = call.path["organization"]
     if (package := call.query.get("package")) is None:
-        listed = await projects_json.overview(call.hub, name, projects_locks.visibility(call))
+        listed = await projects_json.overview(
+            call.hub, name, projects_locks.repository_scope(call.hub, call.viewer)
+        )
         return responses.resource(call, listed)
     repository, _, package = package.rpartition("/")
     asked = call.query.get("requirement")
@@ -71,7 +73,7 @@ async def show(call: Call) -> StreamResponse:
     return await responses.large_resource(
         call,
         await projects_json.serialize_details(
-            call.hub, lock, report, projects_locks.visibility(call)
+            call.hub, lock, report, projects_locks.repository_scope(call.hub, call.viewer)
         ),
     )
 

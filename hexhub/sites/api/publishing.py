@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.catalog import packages, publishing_rules
 from hexhub.domain.publishing import releases, secret_scans
 from hexhub.http import otp, responses
@@ -59,9 +59,9 @@ def _require_full_owner(call: Call) -> str:
     where, name = repository(call), call.path["name"]
     with call.hub.store.view() as view:
         permissions.require_credentials(call.actor)
-        visible = permissions.may_see(view, call.actor, where)
+        visible = viewers.may_see(view, call.viewer, where, name)
         if not (visible and publishing_rules.has_private_rules(view, where, name)):
-            packages.find(view, call.actor, where, name)
+            packages.find(view, call.viewer, where, name)
         permissions.require_owner(view, call.actor, where, name, "full")
     return name
 
@@ -81,7 +81,7 @@ async def secrets(call: Call) -> StreamResponse:
     path, where = call.path, repository(call)
     with call.hub.store.view() as view:
         permissions.require_credentials(call.actor)
-        release = releases.find(view, call.actor, where, path["name"], path["version"])
+        release = releases.find(view, call.viewer, where, path["name"], path["version"])
         permissions.require_owner(view, call.actor, where, path["name"], "maintainer")
         return responses.resource(
             call, secret_scans.serialize(secret_scans.get_result(view, release))

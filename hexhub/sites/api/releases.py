@@ -41,7 +41,7 @@ async def show(call: Call) -> StreamResponse:
     """One release, with its downloads as a sum or a series."""
     path = call.path
     with call.hub.store.view() as view:
-        release = releases.find(view, call.actor, repository(call), path["name"], path["version"])
+        release = releases.find(view, call.viewer, repository(call), path["name"], path["version"])
         by = call.parameter("downloads")
         counted: object = downloads.of_release(view, release, call.now.date())
         if by in ("day", "month"):
@@ -71,7 +71,7 @@ async def provenance(call: Call) -> StreamResponse:
     """Return a release's signed provenance attestation."""
     path = call.path
     with call.hub.store.view() as view:
-        release = releases.find(view, call.actor, repository(call), path["name"], path["version"])
+        release = releases.find(view, call.viewer, repository(call), path["name"], path["version"])
     return await attestations.attestation_response(call.hub, release)
 
 

@@ -28,6 +28,7 @@ from hexhub.schema import (
     Retirement,
     User,
 )
+from hexhub.sites.shared import visibility
 
 Object = dict[str, object]
 
@@ -159,13 +160,13 @@ def docs_archive_url(hub: Hub, release: Release) -> str:
 
 def package_index(hub: Hub, view: View, package: Package, today: date) -> Object:
     """Render a package for a list. Raises NotLoaded."""
-    releases = hub.releases.get_in_slice(view, package.repository, package.name).all
+    releases = visibility.releases_of(hub, view, package).all
     return _package(hub, view, package, releases, today, app=None)
 
 
 def package_show(hub: Hub, view: View, package: Package, today: date) -> Object:
     """Render a package with its owners and advisories. Raises NotLoaded."""
-    releases = hub.releases.get_in_slice(view, package.repository, package.name).all
+    releases = visibility.releases_of(hub, view, package).all
     latest = packages.latest(releases)
     app = latest.app if latest else None
     return _package(hub, view, package, releases, today, app=app) | {

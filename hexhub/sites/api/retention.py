@@ -6,14 +6,13 @@ from aiohttp.web import StreamResponse
 
 from cluster import View
 from hexhub.derived import table_scans
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.lifecycle import retention
 from hexhub.errors import NotFound
 from hexhub.http import parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api, repository
 from hexhub.sites.shared.retention import put_policy
@@ -92,7 +91,7 @@ async def restore(call: Call) -> StreamResponse:
     where, hub = repository(call), call.hub
     permissions.require_credentials(call.actor)
     with hub.store.view() as view:
-        if where != PUBLIC and not permissions.may_see(view, call.actor, where):
+        if not viewers.may_see(view, call.viewer, where, call.path["name"]):
             raise NotFound
     release = await hub.store.transact(
         retention.restore,

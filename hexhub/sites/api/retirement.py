@@ -26,7 +26,7 @@ async def retire(call: Call) -> StreamResponse:
     # Authorize first, so that unauthorized callers get no validation errors.
     with call.hub.store.view() as view:
         permissions.require_owner(view, call.actor, repository(call), name, "maintainer")
-        releases.find(view, call.actor, repository(call), name, version)
+        releases.find(view, call.viewer, repository(call), name, version)
     await call.hub.store.transact(
         releases.retire,
         call.origin,
@@ -46,7 +46,7 @@ async def retire_all(call: Call) -> StreamResponse:
     name = call.path["name"]
     with call.hub.store.view() as view:
         permissions.require_owner(view, call.actor, repository(call), name, "maintainer")
-        packages.find(view, call.actor, repository(call), name)
+        packages.find(view, call.viewer, repository(call), name)
     await call.hub.jobs.operations.run(
         releases.retire_all,
         call.origin,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hexhub.derived import table_scans, time_slices
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import permissions, viewers
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Membership, Organization, Owner, User
 from hexhub.sites.api import render
@@ -16,13 +16,14 @@ async def with_packages(call: Call, user: User) -> Object:
     owned = await table_scans.collect_rows(hub.store, Owner, user.username, index="user")
     if not permissions.allows(actor, "api", "read"):
         owned = [owner for owner in owned if owner.repository == PUBLIC]
-    repositories = list(dict.fromkeys(owner.repository for owner in owned))
     seen = await time_slices.read(
-        hub.store, repositories, lambda view, name: permissions.may_see(view, actor, name)
+        hub.store,
+        owned,
+        lambda view, owner: viewers.may_see(view, call.viewer, owner.repository, owner.package),
     )
-    visible = {name for name, may in zip(repositories, seen, strict=True) if may}
-    public = (owner for owner in owned if owner.repository == PUBLIC)
-    private = (owner for owner in owned if owner.repository in visible - {PUBLIC})
+    visible = [owner for owner, is_visible in zip(owned, seen, strict=True) if is_visible]
+    public = (owner for owner in visible if owner.repository == PUBLIC)
+    private = (owner for owner in visible if owner.repository != PUBLIC)
     packages = await time_slices.gather(
         render.owned_package(hub, owner) for some in (public, private) for owner in some
     )

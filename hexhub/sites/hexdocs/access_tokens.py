@@ -17,7 +17,8 @@ from datetime import timedelta
 from typing import TypeAlias
 
 from hexhub.derived import invalidation
-from hexhub.domain.accounts import permissions, sessions, users
+from hexhub.domain.accounts import permissions, sessions, users, viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.errors import NotFound, Unauthenticated
 from hexhub.http import auth
@@ -40,19 +41,15 @@ def is_open(call: Call, repository: str) -> bool:
     return call.hub.anonymous.reads(repository)
 
 
-def may_read(call: Call, actor: Actor, repository: str) -> bool:
+def may_read(call: Call, actor: Actor, place: DocsTarget) -> bool:
     """Whether the actor may read the docs. A credential needs `repository` or `docs` permission."""
-    if is_open(call, repository):
-        return True
-    if actor.anonymous:
-        return False
-    if repository == PUBLIC:
-        return permissions.may_fetch_public(actor)
+    repository = place.repository
     with call.hub.store.view() as view:
-        granted = any(
-            permissions.allows(actor, domain, repository) for domain in ("docs", "repository")
-        )
-        return granted and permissions.may_see(view, actor, repository)
+        if not viewers.may_see(view, Viewer(actor, call.hub.anonymous), repository, place.name):
+            return False
+    if repository == PUBLIC:
+        return is_open(call, repository) or permissions.may_fetch_public(actor)
+    return any(permissions.allows(actor, domain, repository) for domain in ("docs", "repository"))
 
 
 async def header_actor(call: Call) -> Actor:

@@ -9,10 +9,12 @@ from urllib.parse import quote
 from aiohttp.web import Response
 from markupsafe import Markup
 
+from hexhub.domain.accounts.viewers import Viewer
+from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, Package
+from hexhub.schema import PUBLIC
 from hexhub.sites.hexdocs import access_tokens
-from hexhub.sites.shared import docs_urls, package_links
+from hexhub.sites.shared import docs_urls, package_links, visibility
 from hexhub.sites.shared.docs_urls import DocsTarget
 
 OFFERED = 30
@@ -89,9 +91,10 @@ async def _known(call: Call, repository: str, name: str) -> tuple[bool, list[str
         if part.startswith(access_tokens.MARK) and actor.anonymous:
             place = DocsTarget(repository, name, rest[0] if at else None)
             actor = access_tokens.token_actor(call, place, part)
-    if not access_tokens.may_read(call, actor, repository):
+    if not access_tokens.may_read(call, actor, DocsTarget(repository, name, None)):
         return False, []
+    viewer = Viewer(actor, call.hub.anonymous)
     with call.hub.store.view() as view:
-        known = view.get(Package, repository, name) is not None
-    releases = (await call.hub.releases.get(repository, name)).with_docs
+        known = packages.get(view, viewer, repository, name) is not None
+    releases = (await visibility.hosted_releases(call.hub, viewer, repository, name)).with_docs
     return known, [each.version for each in releases.all]

@@ -8,6 +8,8 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
+from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.errors import HubError, Malformed, NotFound
 from hexhub.formats.version import Version
 from hexhub.http import auth, responses
@@ -18,7 +20,7 @@ from hexhub.schema import PUBLIC, Release
 from hexhub.sites.hexdocs import access_tokens, file_responses, generated, navigation, not_found
 from hexhub.sites.hexdocs.access_tokens import SessionLoader
 from hexhub.sites.repo_mirror import SHORT_TTL_S
-from hexhub.sites.shared import docs_markdown, docs_urls, package_links, upstream_docs
+from hexhub.sites.shared import docs_markdown, docs_urls, package_links, upstream_docs, visibility
 from hexhub.sites.shared.docs_urls import DocsTarget
 
 ALLOW = Access("who may read the documentation")
@@ -77,12 +79,14 @@ async def show(call: Call) -> StreamResponse:
     call.cache_terms = CacheTerms(stamp=call.hub.topics.stamp((repository, name)))
     if access_tokens.is_open(call, repository):
         call.ignores_credential = True
+        viewer = call.viewer
     else:
-        refused = await _admit(call, place, token, path)
-        if refused is not None:
-            return refused
+        admitted = await _admit(call, place, token, path)
+        if not isinstance(admitted, Viewer):
+            return admitted
+        viewer = admitted
     try:
-        release, releases = await _release(call, place)
+        release, releases = await _release(call, viewer, place)
     except NotFound:
         if (terms := call.cache_terms) is not None:  # no counter tracks the upstream's releases
             soon = call.now.timestamp() + SHORT_TTL_S
@@ -97,20 +101,20 @@ async def show(call: Call) -> StreamResponse:
 
 async def _admit(
     call: Call, place: DocsTarget, token: str | None, path: str
-) -> StreamResponse | None:
-    """Return None if access is granted, or else send the browser to a token URL or to sign in."""
+) -> Viewer | StreamResponse:
+    """Return the authorized viewer, or else send the browser to a token URL or to sign in."""
     path = _with_trailing_slash(call, path)
     if token is not None:
         await auth.sync_permissions(call)  # the session may have been revoked on another node
         actor = access_tokens.token_actor(call, place, token)
-        if access_tokens.may_read(call, actor, place.repository) and docs_urls.is_right_host(call):
+        if access_tokens.may_read(call, actor, place) and docs_urls.is_right_host(call):
             call.cache_terms = access_tokens.cache_terms(call, place, token)
-            return None
+            return viewers.authenticated(actor)
         return file_responses.redirect(docs_urls.page_url(call, place, None, path, here=True))
     by_header = await access_tokens.header_actor(call)
-    if access_tokens.may_read(call, by_header, place.repository):
+    if access_tokens.may_read(call, by_header, place):
         call.cache_grant = auth.cache_grant(call, by_header, "docs", place.repository)
-        return None
+        return viewers.authenticated(by_header)
     if not docs_urls.is_hub(call):
         return file_responses.redirect(docs_urls.page_url(call, place, None, path, here=True))
     if call.actor.anonymous:
@@ -118,7 +122,7 @@ async def _admit(
         return file_responses.redirect(f"{call.hub.url}/login?return={quote(back)}")
     call.cache_terms = None  # the response depends on the cookie
     navigation.reject_embedding(call)
-    if call.session is None or not access_tokens.may_read(call, call.actor, place.repository):
+    if call.session is None or not access_tokens.may_read(call, call.actor, place):
         raise NotFound
     made = access_tokens.issue_token(call, place, call.session)
     return navigation.send_to(call, docs_urls.page_url(call, place, made, path))
@@ -130,9 +134,10 @@ def _with_trailing_slash(call: Call, path: str) -> str:
     return f"{path}/" if path and slash else path
 
 
-async def _release(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
+async def _release(call: Call, viewer: Viewer, place: DocsTarget) -> tuple[Release, list[Release]]:
     """Return the requested release and all releases with documentation."""
-    releases = (await call.hub.releases.get(place.repository, place.name)).with_docs
+    hosted = await visibility.hosted_releases(call.hub, viewer, place.repository, place.name)
+    releases = hosted.with_docs
     release = releases.find(place.version)
     if release is None:
         raise NotFound

@@ -6,13 +6,21 @@ import asyncio
 from collections.abc import Mapping
 from urllib.parse import quote
 
+from hexhub.domain.accounts import viewers
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.mcp import docs_references, results
 from hexhub.sites.mcp.packages import require_files, split
-from hexhub.sites.shared import docs_markdown, package_links, upstream_docs, visibility
+from hexhub.sites.shared import (
+    docs_markdown,
+    package_links,
+    package_paths,
+    upstream_docs,
+    visibility,
+)
 from hexhub.sites.shared.docs_urls import DocsTarget
+from hexhub.sites.shared.visible_lists import VisibleLists
 
 FOUND_MAX = 15
 EDOC_MODULES = "modules-frame"
@@ -21,14 +29,12 @@ EDOC_MODULES = "modules-frame"
 async def search(call: Call, given: Mapping[str, str]) -> str:
     """Search the documentation that the caller may read."""
     with call.hub.store.view() as view:
-        visible = [each for each in visibility.repositories(view, call) if _opens(call, each)]
+        visible = [each for each in viewers.repositories(view, call.viewer) if _opens(call, each)]
     package = None
     if "package" in given:
         repository, package = split(given["package"])
         visible = [each for each in visible if each == repository]
-    hits = await call.hub.search.docs.find(
-        given["query"], visible, package=package, limit=FOUND_MAX
-    )
+    hits = await VisibleLists(call, visible).docs(given["query"], package=package, limit=FOUND_MAX)
     if not hits:
         return "Nothing matches. Try fewer words, or the name of the function alone."
     lines: list[str] = []
@@ -37,7 +43,7 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
         lines += [
             f"- {hit.title} ({name} {hit.version}, page `{hit.ref}`)",
             f"  {' '.join(''.join(hit.excerpt).split())}",
-            f"  {call.hub.url}{visibility.docs_result_path(hit)}",
+            f"  {call.hub.url}{package_paths.docs_result_path(hit)}",
         ]
     return "\n".join(lines)
 
@@ -54,7 +60,8 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
     """A page, or one function of a module, as Markdown."""
     repository, name = split(given["package"])
     with call.hub.store.view() as view:
-        if repository not in visibility.repositories(view, call) and repository != PUBLIC:
+        # A public name may be mirrored; `_release` treats a hidden one as missing.
+        if repository != PUBLIC and not viewers.may_see(view, call.viewer, repository, name):
             raise NotFound(f"there is no package {given['package'][:100]}")
     require_files(call, repository)
     release = await _release(call, repository, name, given.get("version"))
@@ -63,7 +70,7 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
     stem, entry = await asyncio.to_thread(docs_references.resolve, pack, given.get("page", ""))
     enough = results.cursor_offset(given.get("cursor", "")) + 2 * results.RESULT_SIZE_MAX
     path = f"{stem}.html" if f"{stem}.html" in pack.entries else f"{stem}.md"
-    url = call.hub.url + visibility.docs_path(repository, name, release.version) + quote(path)
+    url = call.hub.url + package_paths.docs_path(repository, name, release.version) + quote(path)
     if entry:
         text, anchor = await docs_markdown.read_entry(call, pack, release, stem, entry, enough)
         url += "#" + quote(anchor, safe="/:?!")
@@ -77,7 +84,7 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
 
 async def _release(call: Call, repository: str, name: str, version: str | None) -> Release:
     """Find the requested release, locally or upstream. Raises NotFound."""
-    found = (await call.hub.releases.get(repository, name)).with_docs
+    found = (await visibility.hosted_releases(call.hub, call.viewer, repository, name)).with_docs
     wanted = found.find(version)
     if wanted is not None:
         return wanted

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from itertools import islice
 
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
@@ -21,10 +22,12 @@ from hexhub.sites.shared import (
     git_releases,
     lock_reports,
     package_advisories,
+    package_paths,
     projects_locks,
     rule_verdicts,
     visibility,
 )
+from hexhub.sites.shared.visible_lists import VisibleLists
 
 FOUND_MAX = 20
 VERSIONS_MAX = 30
@@ -61,15 +64,19 @@ def _name(repository: str, name: str) -> str:
 async def search(call: Call, given: Mapping[str, str]) -> str:
     """Search packages, ordered by relevance."""
     hub, text = call.hub, given["query"][:200]
-    with hub.store.view() as view:
-        visible = visibility.repositories(view, call)
-    found = await hub.search.packages.find(visible, Query.parse(text), "relevance", call.now.date())
-    blocked = await availability.blocked_latest(hub, found[:FOUND_MAX])
+    lists = VisibleLists(call)
+    if len(text.split()) == 1 and "*" in text and ":" not in text:
+        query, text = Query.parse(f"name:{text}"), text.strip("*")
+    else:
+        query = Query.parse(text)
+    found = await lists.packages(query, "relevance")
+    shown = list(islice((each for each in found if lists.includes(*each.key)), FOUND_MAX))
+    blocked = await availability.blocked_latest(hub, shown)
     lines = [
         f"- {_name(each.repository, each.name)} {each.stable or each.latest or ''}: "
         f"{' '.join((each.description or 'no description').split())}"
         f"{_blocked_note(blocked.get(each.key))}"
-        for each in found[:FOUND_MAX]
+        for each in shown
     ]
     note = ""
     if hub.mirror is not None and len(lines) < FOUND_MAX:
@@ -144,7 +151,7 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
         lines.append(f"- and {len(wanted) - VERSIONS_MAX} older ones")
     if people:
         lines += ["", f"Maintained by {', '.join(people)}."]
-    lines += ["", call.hub.url + visibility.package_path(repository, name)]
+    lines += ["", call.hub.url + package_paths.package_path(repository, name)]
     return "\n".join(lines)
 
 
@@ -190,7 +197,7 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
         await visibility.contents(call, shown, after),
     )
     differing, _ = await asyncio.to_thread(file_diff.changed_paths, *packs)
-    path = visibility.diff_path(repository, name, before.version, after.version)
+    path = package_paths.diff_path(repository, name, before.version, after.version)
     listed = [f"- {each}" for each in differing[:FILES_MAX]]
     if len(differing) > FILES_MAX:
         listed.append(f"- and {len(differing) - FILES_MAX} more")

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.accounts import viewers
 from hexhub.domain.rules import release_rules
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -88,7 +89,7 @@ async def identify_releases(call: Call, *, file: Query[str | None]) -> object:
     data, file = await projects_locks.receive(call), file or ""
     with call.hub.store.view() as view:
         organizations = [row.name for row in view.scan(Organization)]
-    lock = await projects_locks.identify(call.hub, data, file, organizations, lambda _: True)
+    lock = await projects_locks.identify(call.hub, viewers.OPERATOR, data, file, organizations)
     return [
         {"repository": each.repository, "name": each.name, "version": each.version}
         for each in lock.releases

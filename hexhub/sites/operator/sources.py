@@ -7,6 +7,7 @@ from contextlib import suppress
 from aiohttp.web import StreamResponse
 
 from hexhub.derived import table_scans
+from hexhub.domain.accounts import viewers
 from hexhub.domain.operations import sources
 from hexhub.errors import Invalid, Malformed, NotFound, RefusedByRule, TooLarge
 from hexhub.formats import build_downloads, outbound_url
@@ -121,7 +122,7 @@ async def fetch(call: Call, *, submodules: bool | None, platforms: list[str] | N
         repository, name = source_content.parse_package(hub, text)
         with suppress(NotFound, RefusedByRule):  # prefetching the release reports these
             plan = await source_content.plan_release(
-                hub, repository, name, version, may_read_hosted=True
+                hub, viewers.OPERATOR, repository, name, version
             )
             results = await prefetch.fetch_plan(hub.sources, name, plan, platforms)
         if text != name:  # its NIFs may be private too

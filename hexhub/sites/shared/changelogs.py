@@ -11,7 +11,7 @@ from hexhub.errors import HubError
 from hexhub.http.call import Call
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
-from hexhub.sites.shared import readmes, visibility
+from hexhub.sites.shared import package_paths, readmes, visibility
 from hexhub.sites.shared.url_quoting import quote_path
 from hexhub.storage.unpacked import Pack
 
@@ -67,7 +67,7 @@ async def _render(
     if name is None or read is None:
         return None
     entry, text = read
-    base = visibility.release_path(release.repository, release.package, release.version)
+    base = package_paths.release_path(release.repository, release.package, release.version)
     address = f"{base}/files/{quote_path(name)}"
     try:
         html, whole = await call.hub.sandbox.rendering.render(

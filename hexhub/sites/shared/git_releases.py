@@ -5,26 +5,26 @@ from __future__ import annotations
 import asyncio
 from functools import cache
 
-from hexhub.domain.accounts import permissions
-from hexhub.domain.catalog import pins, registry, resolver
+from hexhub.domain.accounts.viewers import Viewer
+from hexhub.domain.catalog import packages, pins, registry, resolver
 from hexhub.domain.catalog.snippets import dependency_snippets
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, Package, Release
+from hexhub.schema import PUBLIC, Release
 from hexhub.sites.shared.availability import Availability
 from hexhub.snippets import config_files
 
 
-def permitted(hub: Hub, repository: str, name: str) -> list[Release] | None:
+def permitted(hub: Hub, viewer: Viewer, repository: str, name: str) -> list[Release] | None:
     """Return the releases that no rule blocks, newest first. Call it on a thread.
 
-    Returns None unless this hub serves its own package of that name.
+    Returns None unless this hub serves its own package of that name to the viewer.
     """
     if hub.source_of(repository, name) is not PackageSource.HOSTED:
         return None
     with hub.store.view() as view:
-        if view.get(Package, repository, name) is None:
+        if packages.get(view, viewer, repository, name) is None:
             return None
         served = resolver.for_package(view, repository, name, hub.now()).served()
         releases = registry.sorted_releases(view, repository, name)
@@ -36,9 +36,7 @@ async def gleam_dependencies(call: Call, release: Release) -> str:
 
     @cache
     def candidates(repository: str, name: str) -> list[Release] | None:
-        with call.hub.store.view() as view:
-            visible = permissions.may_see(view, call.actor, repository)
-        releases = permitted(call.hub, repository, name) if visible else None
+        releases = permitted(call.hub, call.viewer, repository, name)
         if releases is None and repository == PUBLIC:
             return None
         return pins.by_preference(each for each in releases or () if "gleam" in each.build_tools)

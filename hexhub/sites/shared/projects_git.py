@@ -6,10 +6,11 @@ members therefore need no knowledge of Git.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 
 from hexhub.derived import table_scans, time_slices
+from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.projects.lock_findings import UNVERIFIED_COMMIT
 from hexhub.formats import git_names, text_file
 from hexhub.formats.lockfile import ExternalDependency, Lock, LockedRelease
@@ -42,12 +43,14 @@ async def split(hub: Hub, lock: Lock) -> tuple[list[LockedRelease], tuple[Extern
     )
 
 
-async def verify(hub: Hub, locked: LockedRelease, may_see: Callable[[str], bool]) -> LockedRelease:
+async def verify(hub: Hub, viewer: Viewer, locked: LockedRelease) -> LockedRelease:
     """Set the version and checksum to those of the locked commit, if any. Raises Unavailable."""
-    if not (locked.commit and may_see(locked.organization)):
+    if not locked.commit:
         return locked
     key = locked.organization, locked.name
     with hub.store.view() as view:
+        if not viewers.may_see(view, viewer, *key):
+            return locked
         stated = view.get(Release, *key, locked.version)
     # The stated version is only a hint that saves building the other commits.
     commits = await hub.files.git.commits([stated] if stated else [])

@@ -45,12 +45,12 @@ def severities(days: Sequence[DayFindings]) -> dict[str, int]:
 
 
 def visible_days(
-    lock: ProjectLock, row: ProjectFindings | None, may_see: Callable[[str], bool]
+    lock: ProjectLock, row: ProjectFindings | None, in_scope: Callable[[str], bool]
 ) -> Sequence[DayFindings]:
     """Return the daily counts, with other organizations' packages only if all are visible."""
     if row is None:
         return ()
-    return row.days if all(map(may_see, lock.sees)) else row.own_days
+    return row.days if all(map(in_scope, lock.sees)) else row.own_days
 
 
 def highest_severity(counts: dict[str, int]) -> str | None:
@@ -59,7 +59,7 @@ def highest_severity(counts: dict[str, int]) -> str | None:
 
 
 async def overview(
-    hub: Hub, organization: str, may_see: Callable[[str], bool]
+    hub: Hub, organization: str, in_scope: Callable[[str], bool]
 ) -> list[dict[str, Any]]:
     """List projects with the latest findings of their main branch, most severe first."""
     with hub.store.view() as view:
@@ -68,8 +68,8 @@ async def overview(
     listed = []
     for n, (name, locks) in enumerate(found.items(), 1):
         main, row = locks[0], rows.get((name, locks[0].ref))
-        counts = severities(visible_days(main, row, may_see))
-        is_partial = bool(main.unreadable) or not all(map(may_see, main.sees))
+        counts = severities(visible_days(main, row, in_scope))
+        is_partial = bool(main.unreadable) or not all(map(in_scope, main.sees))
         listed.append(
             serialize_branch(hub, main)
             | {
@@ -110,7 +110,7 @@ async def find_usages(
 
 
 async def serialize_details(
-    hub: Hub, lock: ProjectLock, report: Report, may_see: Callable[[str], bool]
+    hub: Hub, lock: ProjectLock, report: Report, in_scope: Callable[[str], bool]
 ) -> dict[str, Any]:
     """Serialize a branch with its findings, lock file changes and history."""
     with hub.store.view() as view:
@@ -127,7 +127,7 @@ async def serialize_details(
             ],
             "history": [
                 {"day": day.day} | {level: getattr(day, level) for level in LEVELS}
-                for day in visible_days(lock, row, may_see)
+                for day in visible_days(lock, row, in_scope)
             ],
         }
     )

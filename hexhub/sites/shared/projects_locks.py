@@ -17,8 +17,8 @@ from aiohttp.web import Response
 
 from cluster import View
 from hexhub.derived import table_scans, time_slices
-from hexhub.domain.accounts import permissions
-from hexhub.domain.catalog import packages
+from hexhub.domain.accounts import permissions, viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.projects import lock_repositories, project_alerts, projects
 from hexhub.domain.projects.lock_findings import (
     NO_ACCESS,
@@ -34,7 +34,7 @@ from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.repositories import lock_upstreams
 from hexhub.schema import PUBLIC, Membership, Organization, ProjectLock, ProjectRelease
-from hexhub.sites.shared import projects_git
+from hexhub.sites.shared import projects_git, visibility
 from hexhub.sites.shared.lock_reports import Report
 
 WHOLE_HUB = "hub"
@@ -109,17 +109,19 @@ async def check(
     third_party: frozenset[str] | None = None,
 ) -> Report:
     """Check a lock file without storing it. Raises BadRequest, TooLarge, Unavailable."""
-    may_see = visibility(call)
+    in_scope = repository_scope(call.hub, call.viewer)
     with call.hub.store.view() as view:
-        names = dict.fromkeys((organization or PUBLIC, *packages.repositories(view, call.actor)))
-    lock = await identify(call.hub, data, path, list(filter(may_see, names)), may_see)
-    checked = await call.hub.lock_check.check(lock.releases, may_see, organization, project)
+        names = dict.fromkeys((organization or PUBLIC, *viewers.repositories(view, call.viewer)))
+    lock = await identify(call.hub, call.viewer, data, path, list(filter(in_scope, names)))
+    checked = await visibility.lock_check(call).check(
+        lock.releases, in_scope, organization, project
+    )
     checked = await _mark_inaccessible(call, lock.kind, checked, third_party)
     return Report(lock.kind, checked, lock.external)
 
 
 async def identify(
-    hub: Hub, data: bytes, path: str, repositories: Sequence[str], may_see: Callable[[str], bool]
+    hub: Hub, viewer: Viewer, data: bytes, path: str, repositories: Sequence[str]
 ) -> Lock:
     """Parse a lock file, and name its releases as this hub does, including its Git dependencies.
 
@@ -139,11 +141,12 @@ async def identify(
     except Malformed as error:
         raise BadRequest(str(error)) from None
     releases = await _with_repositories(hub, lock, repositories)
-    upstreams = [each for each in hub.upstreams if may_see(each.row.organization)]
+    in_scope = repository_scope(hub, viewer)
+    upstreams = [each for each in hub.upstreams if in_scope(each.row.organization)]
     if lock.kind == "rebar.lock" and upstreams:
         releases = await lock_upstreams.infer(hub.store, releases, upstreams, hub.mirror)
     for each in from_git:
-        releases.append(await projects_git.verify(hub, each, may_see))
+        releases.append(await projects_git.verify(hub, viewer, each))
         await asyncio.sleep(0)
     return Lock(lock.kind, tuple(releases), external)
 
@@ -157,8 +160,8 @@ async def _mark_inaccessible(
     """
     with call.hub.store.view() as view:
         has_organizations = any(row.name != PUBLIC for row in view.scan(Organization))
-        own = set(packages.repositories(view, call.actor)) - {PUBLIC}
-    is_outsider = has_organizations and not any(map(visibility(call), own))
+        own = set(viewers.repositories(view, call.viewer)) - {PUBLIC}
+    is_outsider = has_organizations and not own
 
     def may_be_private(each: CheckedRelease) -> bool:
         repository = each.release.repository
@@ -203,15 +206,18 @@ async def _with_repositories(
     )
 
 
-def visibility(call: Call) -> Callable[[str], bool]:
-    """Return a cached predicate that tests whether the caller may see a repository."""
+def repository_scope(hub: Hub, viewer: Viewer) -> Callable[[str], bool]:
+    """Return a cached predicate for the repositories whose lock entries the viewer may check.
+
+    It includes the public one for its mirrored packages. `LockCheck` checks each hosted package.
+    """
 
     @cache
-    def may_see(repository: str) -> bool:
-        with call.hub.store.view() as view:
-            return permissions.may_see(view, call.actor, repository)
+    def in_scope(repository: str) -> bool:
+        with hub.store.view() as view:
+            return repository == PUBLIC or viewers.may_see(view, viewer, repository, None)
 
-    return may_see
+    return in_scope
 
 
 async def upload(
@@ -358,8 +364,8 @@ def _require_current(view: View, lock: ProjectLock) -> None:
 async def recheck(call: Call, lock: ProjectLock) -> Report:
     """Check a stored lock file against current data. Raises Unavailable."""
     loaded = await load(call.hub, lock)
-    checked = await call.hub.lock_check.check(
-        loaded.releases, visibility(call), lock.organization, lock.project
+    checked = await visibility.lock_check(call).check(
+        loaded.releases, repository_scope(call.hub, call.viewer), lock.organization, lock.project
     )
     if unreadable := set(lock.unreadable):
         checked = await time_slices.gather(

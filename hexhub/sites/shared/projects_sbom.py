@@ -13,6 +13,7 @@ from aiohttp.web import Response
 
 from cluster import View
 from hexhub.derived import time_slices
+from hexhub.domain.catalog import packages
 from hexhub.domain.core import provenance
 from hexhub.domain.operations import upstreams
 from hexhub.domain.projects import lock_findings
@@ -24,8 +25,8 @@ from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.repositories import release_licenses
 from hexhub.repositories.lock_check import RegistryFacts
-from hexhub.schema import PUBLIC, ProjectLock, Release
-from hexhub.sites.shared import projects_locks
+from hexhub.schema import PUBLIC, ProjectLock
+from hexhub.sites.shared import projects_locks, visibility
 
 FORMATS = ("cyclonedx", "spdx")
 CONCURRENCY = 8
@@ -61,13 +62,14 @@ async def sbom_response(call: Call, lock: ProjectLock) -> Response:
 async def _bill(call: Call, lock: ProjectLock) -> Bill:
     hub = call.hub
     loaded = await projects_locks.load(hub, lock)
-    facts = await hub.lock_check.load(loaded.releases, projects_locks.visibility(call))
+    in_scope = projects_locks.repository_scope(hub, call.viewer)
+    facts = await visibility.lock_check(call).load(loaded.releases, in_scope)
     with hub.store.view() as view:  # another organization's vendors are confidential
         urls = {row.name: row.url for row in upstreams.of_organization(view, lock.organization)}
     components = await time_slices.read(
         hub.store,
         loaded.releases,
-        lambda view, each: _component(hub, view, each, facts[each], urls),
+        lambda view, each: _component(call, view, each, facts[each], urls),
     )
 
     async def add_licenses(pending: Iterator[tuple[int, LockedRelease]]) -> None:
@@ -95,14 +97,14 @@ async def _bill(call: Call, lock: ProjectLock) -> Bill:
 
 
 def _component(
-    hub: Hub,
+    call: Call,
     view: View,
     each: LockedRelease,
     facts: RegistryFacts,
     upstream_urls: Mapping[str, str],
 ) -> Component:
     """Describe a release. Registry facts are used only if the locked checksum agrees with them."""
-    repository, release = each.organization, facts.release
+    hub, repository, release = call.hub, each.organization, facts.release
     if each.checksum == lock_findings.UNVERIFIED_COMMIT:
         url = git_names.remote_url(hub.url, repository, each.name)
         return _external_component(
@@ -124,8 +126,8 @@ def _component(
     base = hub.url + below if facts.own else UPSTREAM
     if not facts.own and repository != PUBLIC:
         base = f"{hub.url}/upstreams/{repository}"
-    row = view.get(Release, repository, each.name, each.version) if facts.own else None
-    built = row.provenance if row is not None else None
+    row = packages.get_visible_release(view, call.viewer, repository, each.name, each.version)
+    built = row.provenance if facts.own and row is not None else None
     needs = tuple(one.package for one in release.dependencies)
     return replace(
         component,

@@ -12,7 +12,7 @@ from hexhub.formats.control_characters import for_markup
 from hexhub.http.call import Call
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import package_paths, visibility
 from hexhub.storage.unpacked import Pack, PackedFile
 
 READMES = (
@@ -69,7 +69,7 @@ async def render(
     if read is None:
         return None
     entry, text = read
-    base = visibility.release_path(release.repository, release.package, release.version)
+    base = package_paths.release_path(release.repository, release.package, release.version)
     pictures = f"{base}/picture" if call.hub.pictures.enabled else None
     try:
         html, addresses = await call.hub.sandbox.rendering.render(

@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Any
 
 from cluster import View
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import sources
@@ -71,7 +72,7 @@ def parse_package(hub: Hub, text: str) -> tuple[str, str]:
 
 
 async def plan_release(
-    hub: Hub, repository: str, name: str, version: str, *, may_read_hosted: bool
+    hub: Hub, viewer: Viewer, repository: str, name: str, version: str
 ) -> DownloadPlan:
     """Return the downloads of a release that the caller may read. Raises NotFound, RefusedByRule."""
     resource = resource_path.parse(f"tarballs/{name}-{version}.tar")
@@ -79,11 +80,9 @@ async def plan_release(
         raise NotFound
     upstream = hub.upstreams.get(repository)
     mirror = upstream.mirror if upstream else hub.mirror if repository == PUBLIC else None
-    if may_read_hosted and (
-        mirror is None or hub.source_of(repository, name) is PackageSource.HOSTED
-    ):
+    if mirror is None or hub.source_of(repository, name) is PackageSource.HOSTED:
         with hub.store.view() as view:
-            release = packages.get_release(view, repository, name, version)
+            release = packages.get_visible_release(view, viewer, repository, name, version)
         if release is not None:
             return await hub.sources.plan_tarball(release.outer_checksum)
     if mirror is None:

@@ -1,4 +1,7 @@
-"""Looks up the packages visible to the caller, and builds page paths."""
+"""Looks up a hosted or mirrored package for a caller. `visible_lists` has the searches.
+
+Public sites read packages only through these two modules and `domain/catalog/packages.py`.
+"""
 
 from __future__ import annotations
 
@@ -8,42 +11,52 @@ from typing import TYPE_CHECKING
 
 from hexhub.derived import time_slices
 from hexhub.derived.release_lists import ReleaseList
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages
 from hexhub.domain.rules.known_package import KnownPackage
-from hexhub.errors import Malformed, NotFound
+from hexhub.errors import NotFound
 from hexhub.formats import registry as wire
-from hexhub.formats.version import Version
 from hexhub.http.call import Call
+from hexhub.hub import Hub
+from hexhub.repositories import SignedResource
+from hexhub.repositories.lock_check import LockCheck
 from hexhub.schema import PUBLIC, Package, Release
-from hexhub.search import Hit
 from hexhub.sites.shared import upstream_packages
-from hexhub.sites.shared.url_quoting import quote_segment
 from hexhub.storage.unpacked import MAX_WAIT_S, Pack
 
 if TYPE_CHECKING:
     from cluster import View
 
 
-def repositories(view: View, call: Call) -> list[str]:
-    """List visible repositories. Anonymous callers get none unless ANONYMOUS_READ is true."""
-    if call.actor.anonymous and not call.hub.anonymous.reads_hosted:
-        return []
-    return packages.repositories(view, call.actor)
-
-
 def may_see(view: View, call: Call, repository: str) -> bool:
     """Whether the caller may see a repository."""
-    if call.actor.anonymous and not call.hub.anonymous.reads_hosted:
-        return False
-    return permissions.may_see(view, call.actor, repository)
+    return viewers.may_see(view, call.viewer, repository, None)
 
 
-def package(view: View, call: Call, repository: str, name: str) -> Package:
-    """Return a hosted package that the caller may see. Raises NotFound."""
-    if not may_see(view, call, repository):
-        raise NotFound
-    return packages.find(view, call.actor, repository, name)
+def releases_of(hub: Hub, view: View, package: Package) -> ReleaseList:
+    """Return the releases of a package that a lookup has returned. Raises NotLoaded."""
+    return hub.releases.get_in_slice(view, package.repository, package.name)
+
+
+async def hosted_releases(hub: Hub, viewer: Viewer, repository: str, name: str) -> ReleaseList:
+    """Return a hosted package's releases. The list is empty if it is missing or hidden."""
+    with hub.store.view() as view:
+        is_visible = viewers.may_see(view, viewer, repository, name)
+    return await hub.releases.get(repository, name) if is_visible else ReleaseList([])
+
+
+async def registry_resource(hub: Hub, viewer: Viewer, repository: str, path: str) -> SignedResource:
+    """Return a hosted repository's `names`, `versions` or `packages/NAME`. Raises NotFound."""
+    with hub.store.view() as view:
+        if not viewers.may_see(view, viewer, repository, path.partition("/")[2] or None):
+            raise NotFound
+    return await hub.registry.filtered.get(repository, path)
+
+
+def lock_check(call: Call) -> LockCheck:
+    """Return a lock file check that treats the packages hidden from the caller as missing."""
+    return call.hub.lock_check.for_viewer(call.viewer)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,8 +102,8 @@ async def find(call: Call, repository: str, name: str) -> VisiblePackage:
     """Find a hosted or upstream package that the caller may see. Raises NotFound."""
 
     def hosted(view: View) -> VisiblePackage:
-        found = package(view, call, repository, name)  # only its readers may cause a load
-        return VisiblePackage(found, call.hub.releases.get_in_slice(view, repository, name))
+        found = packages.find(view, call.viewer, repository, name)
+        return VisiblePackage(found, releases_of(call.hub, view, found))
 
     try:
         return await time_slices.read_one(call.hub.store, hosted)
@@ -115,76 +128,3 @@ async def contents(
 def quota_account(release: Release) -> str:
     """Return the account whose rendering quota is charged for a release."""
     return release.publisher or f"{release.repository}/{release.package}"
-
-
-def is_version(text: str) -> bool:
-    """Whether a segment of a path is a version; package names never look like one."""
-    try:
-        Version.parse(text)
-    except Malformed:
-        return False
-    return True
-
-
-def package_path(repository: str, name: str) -> str:
-    """The path of a package's page."""
-    return f"/packages/{name}" if repository == PUBLIC else f"/packages/{repository}/{name}"
-
-
-def release_path(repository: str, name: str, version: str) -> str:
-    """The path of a release's page."""
-    return f"{package_path(repository, name)}/{quote_segment(version)}"
-
-
-def docs_path(repository: str, name: str, version: str | None = None) -> str:
-    """Return the URL path of a package's documentation, for `version` or else the latest."""
-    base = f"/docs/{name}/" if repository == PUBLIC else f"/repos/{repository}/docs/{name}/"
-    return f"{base}{quote_segment(version)}/" if version else base
-
-
-def docs_result_path(hit: Hit) -> str:
-    """Return the path of a docs search result."""
-    return docs_path(hit.repository, hit.package, hit.version) + hit.ref
-
-
-def diff_path(repository: str, name: str, old: str, new: str) -> str:
-    """The path of the comparison of two versions."""
-    base = f"/diff/{name}" if repository == PUBLIC else f"/diff/{repository}/{name}"
-    return f"{base}/{quote_segment(old)}..{quote_segment(new)}"
-
-
-def package_address(each: object) -> str:
-    """Return the package page's URL path for a search result, list entry or recent release."""
-    return package_path(_repository(each), _name(each))
-
-
-def full_name(each: object) -> str:
-    """The name of a package as lists show it: with its repository, if that is private."""
-    repository = _repository(each)
-    return _name(each) if repository == PUBLIC else f"{repository}/{_name(each)}"
-
-
-def release_address(each: object) -> str:
-    """Return the release page's URL path for a search result or recent release."""
-    return release_path(_repository(each), _name(each), str(getattr(each, "version", "")))
-
-
-def docs_address(each: object) -> str:
-    """Return the latest documentation's URL path for a list entry or recent release."""
-    return docs_path(_repository(each), _name(each))
-
-
-def _repository(each: object) -> str:
-    return str(getattr(each, "repository", PUBLIC))
-
-
-def _name(each: object) -> str:
-    return str(getattr(each, "package", None) or getattr(each, "name", ""))
-
-
-FILTERS = {
-    "full_name": full_name,
-    "package_address": package_address,
-    "release_address": release_address,
-    "docs_address": docs_address,
-}

@@ -14,7 +14,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, Membership, Organization, Package, Quota
 from hexhub.search import Query
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import package_paths
 from hexhub.sites.web.admin import pipeline, quotas, usage
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -125,7 +125,7 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
         owners=found,
         allowed=allowed,
         errors=errors,
-        address=visibility.package_path(repository, name) if public else None,
+        address=package_paths.package_path(repository, name) if public else None,
         size=sum(release.size for release in releases),
     )
 

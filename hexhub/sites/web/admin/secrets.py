@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.accounts import viewers
 from hexhub.domain.publishing import secret_scans
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Release
-from hexhub.sites.shared import visibility
 from hexhub.sites.web.admin import jobs, pipeline
 from hexhub.tasks.secret_scans import rescan_job
 
@@ -23,7 +23,9 @@ async def show(call: Call) -> StreamResponse:
     part, pager = pipeline.paged(call, marked, "/admin/secrets")
     with call.hub.store.view() as view:
         repositories = {row.repository for row in part}
-        hidden = {name for name in repositories if not visibility.may_see(view, call, name)}
+        hidden = {
+            name for name in repositories if not viewers.may_see(view, call.viewer, name, None)
+        }
     mode = call.hub.access_settings.secret_scan
     return pipeline.page("secrets.html", marked=part, hidden=hidden, pager_of=pager, mode=mode)
 

@@ -14,6 +14,7 @@ from hexhub.http.conditional import is_fresh
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary
+from hexhub.sites.shared import visible_lists
 from hexhub.sites.web.browse import subscription_urls
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.formatting import short
@@ -60,9 +61,8 @@ async def named_badge(call: Call) -> StreamResponse:
 
 async def _badge(call: Call, repository: str, file: str, kind: str) -> StreamResponse:
     name = file.removesuffix(".svg")
-    await subscription_urls.authorize_package(call, repository, name, BADGE)
-    await call.hub.search.packages.refresh(call.now.date())
-    listed = call.hub.search.packages.get(repository, name)
+    package = await subscription_urls.authorize_package(call, repository, name, BADGE)
+    listed = await visible_lists.summarize(call, package)
     if listed is None or name == file:
         raise NotFound
     body = svg(*_label_and_value(listed, kind)).encode()

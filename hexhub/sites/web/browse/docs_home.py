@@ -10,7 +10,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import Query
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
 
@@ -25,14 +25,13 @@ async def show(call: Call) -> StreamResponse:
     """List visible packages that have documentation, followed by cached upstream docs."""
     hub, chosen = call.hub, str(call.query.get("sort", ""))
     sort = chosen if chosen in dict(SORTS) else SORTS[0][0]
-    with hub.store.view() as view:
-        repositories = visibility.repositories(view, call)
-    listed = await hub.search.packages.find(repositories, Query(), sort, call.now.date())
+    lists = VisibleLists(call)
+    listed = await lists.packages(Query(), sort)
     found = [each for each in listed if each.docs]
     count = max(1, -(-len(found) // PER_PAGE))
     page = min(pages.page_number(call), count)
     cached = []
-    if PUBLIC in repositories and page == count:
+    if PUBLIC in lists.repositories and page == count:
         cached = (await cached_packages.newest(hub, "docs"))[:PER_PAGE]
     return pages.page(
         "browse/docs_home.html",

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup
 
+from hexhub.derived import time_slices
 from hexhub.domain.accounts.permissions import FEED
 from hexhub.errors import NotFound
 from hexhub.formats.control_characters import for_markup
@@ -15,7 +16,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import PublishedRelease
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import package_paths, visibility
+from hexhub.sites.shared.visible_lists import VisibleLists
 from hexhub.sites.web.browse import subscription_urls
 from hexhub.sites.web.common import pages
 
@@ -57,7 +59,7 @@ def _feed(
     parts, newest = [], None
     for each, description in entries:
         newest = newest or each.at
-        address = url + visibility.release_path(each.repository, each.package, each.version)
+        address = url + package_paths.release_path(each.repository, each.package, each.version)
         parts.append(
             Markup(
                 "<entry><id>{}</id><title>{} {}</title><updated>{}</updated>"
@@ -93,14 +95,12 @@ def _feed(
 @routes.get("/feeds/releases.xml", allow=pages.READER)
 async def releases(call: Call) -> StreamResponse:
     """Serve the feed of the latest releases visible to the caller."""
-    with call.hub.store.view() as view:
-        visible = visibility.repositories(view, call)
-    catalogue = call.hub.search.packages
-    recent = await catalogue.recent(visible, ENTRIES, call.now.date())
+    lists = VisibleLists(call)
+    recent = await lists.recent(ENTRIES)
     entries = [
         (
             each,
-            listed.description if (listed := catalogue.get(each.repository, each.package)) else "",
+            listed.description if (listed := lists.summary(each.repository, each.package)) else "",
         )
         for each in recent
     ]
@@ -129,7 +129,9 @@ async def _package(call: Call, repository: str, file: str) -> Response:
     if name == file:
         raise NotFound
     found = await subscription_urls.authorize_package(call, repository, name, FEED)
-    releases = await call.hub.releases.get(repository, name)
+    releases = await time_slices.read_one(
+        call.hub.store, lambda view: visibility.releases_of(call.hub, view, found)
+    )
     rows = sorted(releases.all, key=lambda each: each.created_at, reverse=True)
     entries = [
         (
@@ -141,7 +143,7 @@ async def _package(call: Call, repository: str, file: str) -> Response:
     inside = "" if repository == PUBLIC else f"{repository}/"
     path = f"/feeds/packages/{inside}{name}.xml"
     feed = _feed(
-        call, f"Releases of {name}", path, visibility.package_path(repository, name), entries
+        call, f"Releases of {name}", path, package_paths.package_path(repository, name), entries
     )
     return _xml(feed, "application/atom+xml", subscription_urls.cache_control(call, repository))
 

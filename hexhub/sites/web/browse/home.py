@@ -14,7 +14,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Membership
 from hexhub.search import PublishedRelease, Query
-from hexhub.sites.shared import availability, visibility
+from hexhub.sites.shared import availability
+from hexhub.sites.shared.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.guides import setup
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
@@ -31,19 +32,18 @@ SIDEBAR_SIZE = 8
 @routes.get("/", allow=pages.READER)
 async def show(call: Call) -> StreamResponse:
     """Show recent releases, new and popular packages, and client setup instructions."""
-    hub, today = call.hub, call.now.date()
+    hub, lists = call.hub, VisibleLists(call)
     with hub.store.view() as view:
-        repositories = visibility.repositories(view, call)
         user = call.actor.user
         done = user is not None and {
             "organization": next(view.find(Membership, "user", user.username), None) is not None,
             "tools": keys.has_live(view, f"user:{user.username}", call.now),
         }
-    fetched = await cached_packages.newest(hub) if PUBLIC in repositories else []
-    recent = _by_package(await hub.search.packages.recent(repositories, SCAN_LIMIT, today))
-    popular = await hub.search.packages.find(repositories, Query(), "recent_downloads", today)
-    newest = await hub.search.packages.find(repositories, Query(), "inserted_at", today)
-    packages, releases, downloads = hub.search.packages.totals(repositories)
+    fetched = await cached_packages.newest(hub) if PUBLIC in lists.repositories else []
+    recent = _by_package(await lists.recent(SCAN_LIMIT))
+    popular = await lists.packages(Query(), "recent_downloads")
+    newest = await lists.packages(Query(), "inserted_at")
+    packages, releases, downloads = await lists.totals()
     with hub.store.view() as view:
         # This scans the users, so check only when the page would display the result.
         needs_administrator = not packages and not users.has_administrator(view)
@@ -59,7 +59,7 @@ async def show(call: Call) -> StreamResponse:
         fingerprint=hub.keys.fingerprint,
         publish_repository=organization or setup.ORGANIZATION_PLACEHOLDER,
         recent=[
-            (first, others, hub.search.packages.get(first.repository, first.package))
+            (first, others, lists.summary(first.repository, first.package))
             for first, *others in recent[:RECENT]
         ],
         popular=[each for each in popular[:SIDEBAR_SIZE] if each.recent_downloads],
@@ -77,9 +77,7 @@ async def show(call: Call) -> StreamResponse:
 @routes.get("/recent.json", allow=pages.READER)
 async def newest(call: Call) -> StreamResponse:
     """Return a marker of the latest release. The home page polls it and reloads on change."""
-    with call.hub.store.view() as view:
-        repositories = visibility.repositories(view, call)
-    recent = await call.hub.search.packages.recent(repositories, 1, call.now.date())
+    recent = await VisibleLists(call).recent(1)
     headers = {
         "Content-Type": "application/json",
         "Cache-Control": "no-store",

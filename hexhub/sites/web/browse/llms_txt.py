@@ -8,7 +8,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import Query
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import package_paths
+from hexhub.sites.shared.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages
 
 LISTED_MAX = 200
@@ -20,11 +21,9 @@ routes = Routes(pages.web)
 async def llms(call: Call) -> StreamResponse:
     """Return a summary of the hub and its most downloaded public packages."""
     hub = call.hub
-    with hub.store.view() as view:
-        visible = [each for each in visibility.repositories(view, call) if each == PUBLIC]
-    found = await hub.search.packages.find(visible, Query(), "recent_downloads", call.now.date())
+    found = await VisibleLists(call, [PUBLIC]).packages(Query(), "recent_downloads")
     listed = [
-        f"- [{each.name}]({hub.url}{visibility.package_path(each.repository, each.name)}): "
+        f"- [{each.name}]({hub.url}{package_paths.package_path(each.repository, each.name)}): "
         f"{' '.join((each.description or 'no description').split())}"
         for each in found[:LISTED_MAX]
     ]

@@ -16,7 +16,8 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query, spelling
 from hexhub.search.query import FILTERS, split_filters, with_filters
-from hexhub.sites.shared import availability, visibility
+from hexhub.sites.shared import availability, package_paths
+from hexhub.sites.shared.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
 
@@ -55,18 +56,17 @@ async def index(call: Call) -> StreamResponse:
         return _apply_filters(text, submitted, chosen)
     known = {name for name, _ in SORTS} - (set() if text else {"relevance"})
     sort = chosen if chosen in known else "relevance" if text else "recent_downloads"
-    with hub.store.view() as view:
-        repositories = visibility.repositories(view, call)
+    lists = VisibleLists(call)
     query = Query.parse(text)
-    found = await hub.search.packages.find(repositories, query, sort, call.now.date())
+    found = await lists.packages(query, sort)
     count = max(1, -(-len(found) // PER_PAGE))
     page = min(pages.page_number(call), count)
-    docs = await hub.search.docs.find(text, repositories, limit=5) if text and page == 1 else []
+    docs = await lists.docs(text, limit=5) if text and page == 1 else []
     cached: list[cached_packages.CachedPackage] = []
     others: list[str] = []
-    if PUBLIC in repositories and text:
+    if PUBLIC in lists.repositories and text:
         cached, others = await cached_packages.search(hub, query)
-    elif PUBLIC in repositories and page == count:
+    elif PUBLIC in lists.repositories and page == count:
         cached = (await cached_packages.newest(hub))[:PER_PAGE]
     exact = next((name for name in _names(cached, others) if name == _name(query.text)), None)
     exact_version = next((each.version for each in cached if each.name == exact), "")
@@ -75,7 +75,7 @@ async def index(call: Call) -> StreamResponse:
     meant = (
         []
         if found or exact or cached or others
-        else await _spelling_suggestions(call, repositories, query)
+        else await _spelling_suggestions(call, lists, query)
     )
     shown = [*(each.name for each in cached), *([exact] if exact else [])]
     versions = [(each.name, each.version) for each in cached]
@@ -89,7 +89,7 @@ async def index(call: Call) -> StreamResponse:
         blocked_upstream=await availability.blocked_in_cache(hub, versions),
         words=words,
         active=active,
-        repositories=repositories,
+        repositories=lists.repositories,
         build_tools=BUILD_TOOLS,
         chosen_sort=chosen if chosen in known else "",
         described=await cached_descriptions.load(hub, shown),
@@ -108,7 +108,7 @@ async def index(call: Call) -> StreamResponse:
         sort=sort,
         sorts=[(name, label) for name, label in SORTS if name in known],
         operators=OPERATORS,
-        docs=[(hit, visibility.docs_result_path(hit)) for hit in docs],
+        docs=[(hit, package_paths.docs_result_path(hit)) for hit in docs],
         link="/packages?" + urlencode({"search": text, "sort": sort}),
         public=PUBLIC,
     )
@@ -131,14 +131,14 @@ def _names(cached: list[cached_packages.CachedPackage], others: list[str]) -> li
 
 
 async def _spelling_suggestions(
-    call: Call, repositories: list[str], query: Query
+    call: Call, lists: VisibleLists, query: Query
 ) -> list[dict[str, str]]:
     """Suggest similarly spelled packages for a search without results."""
     if replace(query, text="") != Query():
         return []
     hub = call.hub
-    own = await hub.search.packages.find(repositories, Query(), "name", call.now.date())
-    theirs = await cached_packages.names(hub) if PUBLIC in repositories else ()
+    own = await lists.packages(Query(), "name")
+    theirs = await cached_packages.names(hub) if PUBLIC in lists.repositories else ()
     close = spelling.suggest_names(query.text, chain((each.name for each in own), theirs))
     listed = {each.name: each for each in reversed(own) if each.name in close} if close else {}
     hits = dict(zip(listed, await _package_hits(hub, list(listed.values())), strict=True))
@@ -149,14 +149,12 @@ async def _spelling_suggestions(
 async def suggest(call: Call) -> StreamResponse:
     """Return search-as-you-type results as JSON: packages first, then documentation."""
     text = str(call.query.get("q", ""))[:200]
-    with call.hub.store.view() as view:
-        repositories = visibility.repositories(view, call)
-    today = call.now.date()
+    lists = VisibleLists(call)
     query = Query.parse(text)
-    found = await call.hub.search.packages.find(repositories, query, "relevance", today)
-    docs = await call.hub.search.docs.find(text, repositories, limit=TYPED_DOCS)
+    found = await lists.packages(query, "relevance")
+    docs = await lists.docs(text, limit=TYPED_DOCS)
     hits = await _package_hits(call.hub, found[:TYPED_PACKAGES])
-    if PUBLIC in repositories:
+    if PUBLIC in lists.repositories:
         cached, others = await cached_packages.search(call.hub, query)
         room = max(TYPED_UPSTREAM, TYPED_PACKAGES - len(hits))
         names = _names(cached, others)[:room]
@@ -164,13 +162,13 @@ async def suggest(call: Call) -> StreamResponse:
         theirs = [_upstream_hit(call.hub, name, texts.get(name, "")) for name in names]
         exact = [each for each in theirs if each["title"] == _name(text)]
         hits = exact + hits + [each for each in theirs if each not in exact]
-    hits = hits or await _spelling_suggestions(call, repositories, query)
+    hits = hits or await _spelling_suggestions(call, lists, query)
     hits += [
         {
             "kind": f"{hit.package} {hit.version}",
             "title": hit.title,
             "text": "".join(hit.excerpt),
-            "url": visibility.docs_result_path(hit),
+            "url": package_paths.docs_result_path(hit),
         }
         for hit in docs
     ]
@@ -196,7 +194,7 @@ def _package_hit(each: PackageSummary, blocked: availability.BlockedEntry | None
         "kind": (blocked.installable or "blocked") if blocked else each.stable or each.latest or "",
         "title": name,
         "text": each.description,
-        "url": visibility.package_path(each.repository, each.name),
+        "url": package_paths.package_path(each.repository, each.name),
     }
 
 
@@ -211,16 +209,13 @@ async def docs(call: Call) -> StreamResponse:
     text = str(call.query.get("q", "")).strip()[:200]
     package = str(call.query.get("package", "")) or None
     page = min(pages.page_number(call), 50)
-    with call.hub.store.view() as view:
-        repositories = visibility.repositories(view, call)
-    hits = await call.hub.search.docs.find(
-        text, repositories, package=package, limit=21, offset=(page - 1) * 20
-    )
+    lists = VisibleLists(call)
+    hits = await lists.docs(text, package=package, limit=21, offset=(page - 1) * 20)
     return pages.page(
         "browse/docs_search.html",
         text=text,
         package=package,
-        hits=[(hit, visibility.docs_result_path(hit)) for hit in hits[:20]],
+        hits=[(hit, package_paths.docs_result_path(hit)) for hit in hits[:20]],
         page_number=page,
         more=len(hits) > 20,
         link="/search?" + urlencode({"q": text} | ({"package": package} if package else {})),

@@ -9,6 +9,7 @@ from urllib.parse import quote
 from aiohttp.web import StreamResponse
 
 from hexhub.derived import table_scans, time_slices
+from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
@@ -34,7 +35,7 @@ async def show(call: Call) -> StreamResponse:
         user = view.get(User, name.lower())
         if user is None or user.disabled:
             raise NotFound
-        visible = frozenset(visibility.repositories(view, call))
+        visible = frozenset(viewers.repositories(view, call.viewer))
     owned = await table_scans.collect_rows(call.hub.store, Owner, user.username, index="user")
     seen = sorted(
         (owner for owner in owned if owner.repository in visible),
@@ -59,8 +60,8 @@ async def show(call: Call) -> StreamResponse:
 def _summary(view: View, call: Call, owner: Owner) -> tuple[str, str] | None:
     """Description and newest version of a package, or None if it was just moved or removed."""
     try:
-        package = packages.find(view, call.actor, owner.repository, owner.package)
+        package = packages.find(view, call.viewer, owner.repository, owner.package)
     except NotFound:
         return None
-    newest = call.hub.releases.get_in_slice(view, package.repository, package.name).latest
+    newest = visibility.releases_of(call.hub, view, package).latest
     return package.meta.description or "", newest.version if newest else ""

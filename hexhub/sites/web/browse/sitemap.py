@@ -22,7 +22,7 @@ from hexhub.http.conditional import is_fresh
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages
 
 routes = Routes(pages.web)
@@ -43,15 +43,14 @@ class Part:
 @routes.get("/sitemap.xml", allow=pages.READER)
 async def sitemap(call: Call) -> StreamResponse:
     """Serve the sitemap, or for a large hub an index of files at `?part=N`."""
-    with call.hub.store.view() as view:
-        visible = [each for each in visibility.repositories(view, call) if each == PUBLIC]
-    catalogue = call.hub.search.packages
-    found = await catalogue.find(visible, Query(), "updated_at", call.now.date())
-    key = f"sitemap {bool(visible)}"
-    making = catalogue.made.get(key)
+    lists = VisibleLists(call, [PUBLIC])
+    found = await lists.packages(Query(), "updated_at")
+    cache = call.hub.search.packages.made
+    key = f"sitemap {bool(lists.repositories)}"
+    making = cache.get(key)
     if making is None:
         # All clients share one task, shielded so that a disconnect does not cancel it.
-        making = catalogue.made[key] = asyncio.ensure_future(_parts(call.hub.url, found))
+        making = cache[key] = asyncio.ensure_future(_parts(call.hub.url, found))
     parts: list[Part] = await asyncio.shield(making)
     number = pages.page_number(call, "part") if "part" in call.query else 0
     if number >= len(parts):

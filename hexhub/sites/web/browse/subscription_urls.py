@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.permissions import BADGE
 from hexhub.domain.catalog import packages, url_keys
 from hexhub.errors import NotFound, Unauthenticated
@@ -11,7 +12,7 @@ from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Package
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import package_paths
 from hexhub.sites.web.common import api_key_forms, pages
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, form_pipeline, form_text
 
@@ -28,14 +29,14 @@ async def authorize_package(call: Call, repository: str, name: str, kind: str) -
     secret = call.query.get("key")
     if secret is None:
         with call.hub.store.view() as view:
-            return visibility.package(view, call, repository, name)
+            return packages.find(view, call.viewer, repository, name)
     await auth.sync_permissions(call)
     try:
         actor = auth.url_key_actor(call, secret, kind, f"{repository}/{name}")
     except Unauthenticated:
         raise NotFound("The key in this URL is invalid or was revoked.") from None
     with call.hub.store.view() as view:
-        return packages.find(view, actor, repository, name)
+        return packages.find(view, viewers.authenticated(actor), repository, name)
 
 
 def cache_control(call: Call, repository: str) -> str:
@@ -53,7 +54,7 @@ def needs_session(call: Call, repository: str) -> bool:
 @routes.get(PATH, allow=RECENTLY_AUTHENTICATED)
 async def return_to_package(call: Call) -> StreamResponse:
     """Redirect to the package after reauthentication."""
-    return pages.redirect(visibility.package_path(call.path["repository"], call.path["name"]))
+    return pages.redirect(package_paths.package_path(call.path["repository"], call.path["name"]))
 
 
 @routes.post(PATH, allow=RECENTLY_AUTHENTICATED)
@@ -67,7 +68,7 @@ async def create(call: Call) -> StreamResponse:
         key = await hub.store.transact(
             url_keys.create, call.origin, repository, name, kind, digest, call.now
         )
-    page = visibility.package_path(repository, name)
+    page = package_paths.package_path(repository, name)
     inside = "" if repository == PUBLIC else f"{repository}/"
     path = f"{page}/badge.svg" if kind == BADGE else f"/feeds/packages/{inside}{name}.xml"
     return pages.page(

@@ -28,7 +28,7 @@ from hexhub.http.call import Call
 from hexhub.http.link_previews import is_preview_bot
 from hexhub.http.routes import Access, Handler
 from hexhub.hub import Branding, Hub
-from hexhub.sites.shared import docs_urls, visibility
+from hexhub.sites.shared import docs_urls
 from hexhub.sites.web.common import (
     audit_values,
     browser_sessions,
@@ -36,6 +36,7 @@ from hexhub.sites.web.common import (
     form_errors,
     form_state,
     formatting,
+    package_filters,
     return_paths,
     setup_snippets,
     static_files,
@@ -105,7 +106,7 @@ def templates() -> Environment:
         undefined=StrictUndefined,
         extensions=[CollapseWhitespace],
     )
-    for each in (formatting, visibility, form_errors, audit_values):
+    for each in (formatting, package_filters, form_errors, audit_values):
         made.filters.update(each.FILTERS)
     made.globals.update(
         asset=static_files.url_for,

@@ -24,6 +24,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
 from hexhub.search import Query
 from hexhub.sites.shared import availability
+from hexhub.sites.shared.visible_lists import VisibleLists
 from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages
 from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
@@ -197,7 +198,7 @@ async def _rows(call: Call, found: Organization, tab: str) -> Sequence[Any]:
     """Return a tab's rows, before pagination."""
     hub = call.hub
     if tab == "packages":
-        return await hub.search.packages.find([found.name], Query(), "name", call.now.date())
+        return await VisibleLists(call, [found.name]).packages(Query(), "name")
     if tab != "keys":
         return ()
     return await table_scans.read_in_thread(hub.store, _keys, found.name, call.now)

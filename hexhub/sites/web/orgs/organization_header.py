@@ -8,6 +8,7 @@ from typing import Any
 from hexhub.domain.accounts import effective_credentials, organizations
 from hexhub.http.call import Call
 from hexhub.schema import Organization, Policy, Quota, StagedRelease
+from hexhub.sites.shared.visible_lists import VisibleLists
 
 KEYS_COUNTED_MAX = 99
 """Counting a key reads its row, and every organization page has this header."""
@@ -18,8 +19,7 @@ async def template_context(call: Call, found: Organization) -> dict[str, Any]:
     hub = call.hub
     with hub.store.view() as view:
         role = organizations.role_of(view, found.name, call.actor.name or "")
-    await hub.search.packages.refresh(call.now.date())
-    packages, _, _ = hub.search.packages.totals([found.name])
+    packages, _, _ = await VisibleLists(call, [found.name]).totals()
     with hub.store.view() as view:
         active = effective_credentials.active_keys(view, f"org:{found.name}", call.now)
         keys = len(list(islice(active, KEYS_COUNTED_MAX + 1))) if role == "admin" else 0

@@ -141,7 +141,7 @@ async def _index(
             each
             for name in names
             for each in await projects_json.overview(
-                call.hub, name, projects_locks.visibility(call)
+                call.hub, name, projects_locks.repository_scope(call.hub, call.viewer)
             )
         ],
         package=package,
@@ -185,7 +185,9 @@ async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Respon
         report=report,
         reports=lock_reports,
         chart=chart.findings(
-            projects_json.visible_days(lock, row, projects_locks.visibility(call))
+            projects_json.visible_days(
+                lock, row, projects_locks.repository_scope(call.hub, call.viewer)
+            )
         ),
         **_form_values(call, lock.organization, lock.project),
     )

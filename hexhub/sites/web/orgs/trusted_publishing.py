@@ -6,12 +6,13 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.domain.catalog import packages
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Organization, Package
-from hexhub.sites.shared import visibility
+from hexhub.schema import Organization
+from hexhub.sites.shared import package_paths
 from hexhub.sites.web.common import form_errors, pages, trusted_publishing_form
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
@@ -69,7 +70,7 @@ async def change(call: Call) -> StreamResponse:
         )
         return await _page(call, found, errors, status=422)
     with call.hub.store.view() as view:
-        exists = view.get(Package, found.name, made.package) is not None
+        exists = packages.get(view, call.viewer, found.name, made.package) is not None
     if exists:
-        return pages.redirect(f"{visibility.package_path(found.name, made.package)}?show=manage")
+        return pages.redirect(f"{package_paths.package_path(found.name, made.package)}?show=manage")
     return pages.redirect(here)

@@ -6,14 +6,15 @@ from itertools import chain
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.domain.catalog import packages
 from hexhub.domain.core import provenance
 from hexhub.domain.publishing import approvals, ci_starters, metadata_changes
 from hexhub.errors import Invalid
 from hexhub.formats.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Package, Release, StagedRelease
-from hexhub.sites.shared import visibility
+from hexhub.schema import Release, StagedRelease
+from hexhub.sites.shared import package_paths, visibility
 from hexhub.sites.web.common import form_errors, pages, pending_approvals
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
@@ -66,7 +67,7 @@ async def decide(call: Call) -> StreamResponse:
         return await _page(call, wrong=wrong, status=422)
     if isinstance(done, StagedRelease):
         return pages.redirect(approvals.path_of(done), message="Approval recorded.")
-    return pages.redirect(visibility.release_path(*where), message="Approved and published.")
+    return pages.redirect(package_paths.release_path(*where), message="Approved and published.")
 
 
 def _find(call: Call) -> StagedRelease:
@@ -79,11 +80,12 @@ def _find(call: Call) -> StagedRelease:
 
 async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
     row, hub = _find(call), call.hub
-    before = _before((await hub.releases.get(row.repository, row.package)).all, row)
+    published = await visibility.hosted_releases(hub, call.viewer, row.repository, row.package)
+    before = _before(published.all, row)
     with hub.store.view() as view:
         problem = approvals.approval_problem(view, call.actor, row)
         may_reject = approvals.rejection_problem(view, call.actor, row) is None
-        package = view.get(Package, row.repository, row.package)
+        package = packages.get(view, call.viewer, row.repository, row.package)
         starters = ci_starters.of_release(view, row)
     show_docs = row.docs_only or call.query.get("show") == "docs"
     earlier, after = [await _files(call, each, docs=show_docs) for each in (before, row.release)]

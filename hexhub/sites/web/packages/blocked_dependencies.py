@@ -7,11 +7,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from hexhub.domain.catalog import packages
 from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.errors import Malformed, NotFound
 from hexhub.formats import version
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, Package, Release, Requirement
+from hexhub.schema import PUBLIC, Release, Requirement
 from hexhub.sites.shared import visibility
 
 
@@ -44,12 +45,13 @@ async def _versions(call: Call, repository: str, name: str) -> tuple[Sequence[st
     if not hub.registry.filtered.rules.for_repository(repository).rules:
         return [], {}
     with hub.store.view() as view:
-        hosted = view.get(Package, repository, name) is not None
-        visible = visibility.may_see(view, call, repository)
-    if repository != PUBLIC and visible and hosted:
+        is_visible = packages.get(view, call.viewer, repository, name) is not None
+    if repository != PUBLIC and is_visible:
         blocked = await hub.registry.filtered.blocked(repository, name)
-        releases = (await hub.releases.get(repository, name)).all if blocked else []
-        return [each.version for each in releases], blocked
+        if not blocked:
+            return [], {}
+        releases = await visibility.hosted_releases(hub, call.viewer, repository, name)
+        return [each.version for each in releases.all], blocked
     if repository == PUBLIC and hub.mirror is not None:
         with suppress(NotFound):  # a hosted or reserved name, which upstream rules do not affect
             hub.mirror.names.require_public(name)

@@ -15,7 +15,7 @@ from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.shared import availability, changelogs, file_diff, visibility
+from hexhub.sites.shared import availability, changelogs, file_diff, package_paths, visibility
 from hexhub.sites.shared.url_quoting import quote_segment
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import file_tree
@@ -77,9 +77,9 @@ async def redirect_to_diff(call: Call) -> StreamResponse:
     """Redirect the version picker's `from` and `to` to the diff, for use without JavaScript."""
     repository, name = str(call.query.get("repository", PUBLIC)), call.path["name"]
     old, new = str(call.query.get("from", "")), str(call.query.get("to", ""))
-    if not visibility.is_version(old) or not visibility.is_version(new):
+    if not package_paths.is_version(old) or not package_paths.is_version(new):
         raise NotFound("Choose two versions to compare.")
-    path = visibility.diff_path(quote_segment(repository), quote_segment(name), old, new)
+    path = package_paths.diff_path(quote_segment(repository), quote_segment(name), old, new)
     return pages.redirect(path + DiffOptions.from_query(call).query, status=302)
 
 
@@ -106,8 +106,8 @@ async def _diff(call: Call, repository: str, name: str, wanted: str) -> StreamRe
         options=options,
         file_query="w=1&" if options.ignore_whitespace else "",
         unproven=new in shown.listed.without_ci,
-        base=visibility.package_path(repository, name),
-        here_path=visibility.diff_path(repository, name, old, new),
+        base=package_paths.package_path(repository, name),
+        here_path=package_paths.diff_path(repository, name, old, new),
         public=PUBLIC,
         **await diff_context(call, after, *packs, old, options),
     )

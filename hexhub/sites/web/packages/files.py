@@ -17,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
-from hexhub.sites.shared import readmes, visibility
+from hexhub.sites.shared import package_paths, readmes, visibility
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import file_tree
 from hexhub.storage.unpacked import Pack
@@ -99,8 +99,8 @@ async def file(
     return pages.page(
         "packages/file.html",
         release=release,
-        base=visibility.release_path(repository, name, version),
-        package_base=visibility.package_path(repository, name),
+        base=package_paths.release_path(repository, name, version),
+        package_base=package_paths.package_path(repository, name),
         folders=[("/".join(parts[:at]), parts[at - 1]) for at in range(1, len(parts))],
         path=path,
         tree=await asyncio.to_thread(file_tree.sidebar, pack, path),

@@ -7,12 +7,13 @@ from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
 from hexhub.formats import resource_path
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import package_paths, visibility
 from hexhub.sites.shared.url_quoting import quote_segment
 from hexhub.sites.web.common import pages
 
@@ -42,7 +43,7 @@ class Diff:
     @property
     def path(self) -> str:
         """The path of the diff page."""
-        return visibility.diff_path(self.repository, self.name, self.old, self.new)
+        return package_paths.diff_path(self.repository, self.name, self.old, self.new)
 
 
 def redirect_to_tab(call: Call, word: str) -> StreamResponse:
@@ -76,7 +77,7 @@ def _read(text: str) -> Diff | None:
     known = resource_path.parse(f"packages/{name}") is not None and (
         not slash or resource_path.parse(f"packages/{repository}") is not None
     )
-    if not known or not visibility.is_version(old) or not visibility.is_version(new):
+    if not known or not package_paths.is_version(old) or not package_paths.is_version(new):
         return None
     return Diff(repository or PUBLIC, name, old, new)
 
@@ -99,7 +100,7 @@ def _is_hosted(call: Call, diff: Diff) -> bool:
     """Whether the package is published on this hub and visible to the caller."""
     try:
         with call.hub.store.view() as view:
-            visibility.package(view, call, diff.repository, diff.name)
+            packages.find(view, call.viewer, diff.repository, diff.name)
     except NotFound:
         return False
     return True
@@ -145,7 +146,7 @@ async def file(call: Call) -> StreamResponse:
 
 
 def _files(name: str, version: str, path: str) -> StreamResponse:
-    base = visibility.release_path(PUBLIC, quote(name, safe=""), version)
+    base = package_paths.release_path(PUBLIC, quote(name, safe=""), version)
     return pages.redirect(f"{base}/files{path}", status=302)
 
 

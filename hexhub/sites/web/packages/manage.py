@@ -15,7 +15,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.schema import Organization
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import package_paths
 from hexhub.sites.web.common import (
     form_errors,
     lockouts,
@@ -56,7 +56,7 @@ def _form_handler(*fields: str) -> Callable[[Callable[[Call], Awaitable[str | No
 
 def _to_package(call: Call) -> str:
     """Return the path of the manage tab, or of the package if the owner removed themselves."""
-    path = visibility.package_path(*_package_key(call))
+    path = package_paths.package_path(*_package_key(call))
     left = call.route.pattern.endswith("/disown") and form_text(call, "who") == call.actor.name
     return path if left else f"{path}?show=manage"
 

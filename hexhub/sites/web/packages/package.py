@@ -18,6 +18,7 @@ from hexhub.sites.shared import (
     availability,
     git_releases,
     package_advisories,
+    package_paths,
     visibility,
 )
 from hexhub.sites.web.common import pages, pending_approvals
@@ -48,11 +49,11 @@ async def show(call: Call) -> StreamResponse:
 async def dispatch_subpath(call: Call) -> StreamResponse:
     """Dispatch `NAME/VERSION/...` and `ORGANIZATION/NAME[/VERSION/...]` paths."""
     first, rest = call.path["name"], call.path["rest"].split("/")
-    if visibility.is_version(rest[0]):
+    if package_paths.is_version(rest[0]):
         return await _release(call, PUBLIC, first, rest)
     if len(rest) == 1:
         return await _private(call, first, rest[0])
-    if visibility.is_version(rest[1]):
+    if package_paths.is_version(rest[1]):
         return await _release(call, first, rest[0], rest[1:])
     if len(rest) == 2:
         return hexpm_redirects.redirect_to_tab(call, rest[1])
@@ -157,12 +158,12 @@ def _shared_context(
         "advisories": known,
         "affecting": [each for each in known if release.version in each.versions],
         "advised": frozenset[str]().union(*(each.versions for each in known)),
-        "base": visibility.package_path(repository, name),
-        "here_path": visibility.release_path(repository, name, release.version),
-        "docs_path": visibility.docs_path,
-        "release_path": visibility.release_path,
-        "package_path": visibility.package_path,
-        "diff_path": visibility.diff_path,
+        "base": package_paths.package_path(repository, name),
+        "here_path": package_paths.release_path(repository, name, release.version),
+        "docs_path": package_paths.docs_path,
+        "release_path": package_paths.release_path,
+        "package_path": package_paths.package_path,
+        "diff_path": package_paths.diff_path,
         "ours": found.ours,
         "may_manage": found.ours
         and permissions.is_owner(view, call.actor, repository, name, "maintainer"),

@@ -8,10 +8,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from hexhub.domain.accounts import organizations
+from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, Release, Requirement
+from hexhub.schema import PUBLIC, Requirement
 from hexhub.search import PackageSummary, Query
-from hexhub.sites.shared import projects_json, visibility
+from hexhub.sites.shared import projects_json
+from hexhub.sites.shared.visible_lists import VisibleLists
 
 if TYPE_CHECKING:
     from cluster import View
@@ -30,10 +32,8 @@ class Dependant:
 
 async def find(call: Call, repository: str, name: str) -> Sequence[PackageSummary]:
     """List packages with any release that depends on this one, most downloaded first."""
-    with call.hub.store.view() as view:
-        visible = visibility.repositories(view, call)
     wanted = Query(depends=name if repository == PUBLIC else f"{repository}:{name}")
-    return await call.hub.search.packages.find(visible, wanted, "recent_downloads", call.now.date())
+    return await VisibleLists(call).packages(wanted, "recent_downloads")
 
 
 async def count(call: Call, repository: str, name: str) -> int | None:
@@ -56,16 +56,16 @@ async def projects(call: Call, repository: str, name: str) -> list[dict[str, Any
 
 
 def with_requirements(
-    view: View, found: Sequence[PackageSummary], repository: str, name: str
+    view: View, call: Call, found: Sequence[PackageSummary], repository: str, name: str
 ) -> list[Dependant]:
     """Pair each dependent package with the requirement in its latest release."""
-    return [Dependant(each, _requirement(view, each, repository, name)) for each in found]
+    return [Dependant(each, _requirement(view, call, each, repository, name)) for each in found]
 
 
 def _requirement(
-    view: View, each: PackageSummary, repository: str, name: str
+    view: View, call: Call, each: PackageSummary, repository: str, name: str
 ) -> Requirement | None:
     newest = each.stable or each.latest
-    release = view.get(Release, each.repository, each.name, newest) if newest else None
+    release = packages.get_visible_release(view, call.viewer, *each.key, newest) if newest else None
     asked = release.requirements if release else ()
     return next((one for one in asked if (one.repository, one.package) == (repository, name)), None)

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from urllib.parse import urlsplit
 
 from hexhub.derived import table_scans
-from hexhub.domain.accounts import approvals_eligibility, permissions
-from hexhub.domain.catalog import downloads, owners, package_history, publishing_rules
+from hexhub.domain.accounts import approvals_eligibility, permissions, viewers
+from hexhub.domain.catalog import downloads, owners, package_history, packages, publishing_rules
 from hexhub.domain.core import audit, provenance
 from hexhub.domain.publishing import secret_scans
 from hexhub.domain.publishing.releases import REASONS
@@ -118,10 +118,10 @@ async def _dependencies(
 ) -> Values:
     theirs = await cached_packages.names(call.hub)
     with call.hub.store.view() as view:
-        visible = frozenset(visibility.repositories(view, call))
+        visible = frozenset(viewers.repositories(view, call.viewer))
         return {
             "requirements": [
-                (each, each.repository in visible and _has_page(view, each, theirs))
+                (each, each.repository in visible and _has_page(view, call, each, theirs))
                 for each in _sorted(release)
             ]
         }
@@ -134,7 +134,7 @@ async def _dependants(
     every = await package_dependents.find(call, repository, name)
     part, pager_of = paging.paginate(call, every, f"{values['base']}?show=dependants")
     with call.hub.store.view() as view:
-        listed = package_dependents.with_requirements(view, part, repository, name)
+        listed = package_dependents.with_requirements(view, call, part, repository, name)
     projects = await package_dependents.projects(call, repository, name)
     return {"listed": listed, "pager_of": pager_of, "projects": projects}
 
@@ -211,10 +211,10 @@ def _sorted(release: Release) -> list[Requirement]:
     return sorted(release.requirements, key=lambda each: (each.optional, each.package))
 
 
-def _has_page(view: View, requirement: Requirement, theirs: Collection[str]) -> bool:
+def _has_page(view: View, call: Call, requirement: Requirement, theirs: Collection[str]) -> bool:
     """Whether the dependency has a page on this hub. `theirs` are the upstream package names."""
     repository, name = requirement.repository, requirement.package
-    if view.get(Package, repository, name) is not None:
+    if packages.get(view, call.viewer, repository, name) is not None:
         return True
     return (
         repository == PUBLIC

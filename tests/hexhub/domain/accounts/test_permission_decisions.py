@@ -12,7 +12,7 @@ import pytest
 import pytest_asyncio
 
 from hexhub import schema as s
-from hexhub.domain.accounts import permissions, scopes
+from hexhub.domain.accounts import anonymous_access, permissions, scopes, viewers
 from hexhub.domain.auth import key_permissions, principals
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.actors import NOBODY, Actor, JobGrant
@@ -238,9 +238,12 @@ async def test_roles_and_downloads_in_an_organization(view):
             r for r in ("read", "write", "admin") if permissions.has_role(view, actor, "acme", r)
         ]
         assert (held, permissions.may_fetch(view, actor, "acme")) == (roles.split(), fetches), actor
-        assert permissions.may_see(view, actor, "acme") == bool(roles)
-        assert permissions.may_see(view, actor, "hexpm")
-    assert not permissions.may_see(view, organization("deleted", "api"), "deleted")
+        for mode, access in anonymous_access.BY_SETTING.items():
+            viewer, is_open = viewers.Viewer(actor, access), mode == "true" or not actor.anonymous
+            assert viewers.may_see(view, viewer, "acme", "core") == bool(roles)
+            assert viewers.may_see(view, viewer, "hexpm", "core") == is_open
+    deleted = viewers.authenticated(organization("deleted", "api"))
+    assert not viewers.may_see(view, deleted, "deleted", None)
     for actor, repository, role, error in (
         (user("root"), "hexpm", "read", None),
         (user("root"), "hexpm", "write", Forbidden),

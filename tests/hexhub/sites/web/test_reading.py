@@ -149,7 +149,7 @@ async def test_a_fault_of_the_hub_is_a_page_too(
     def broken(*_: object, **__: object) -> None:
         raise RuntimeError("nobody foresaw this")
 
-    monkeypatch.setattr("hexhub.sites.web.browse.home.visibility.repositories", broken)
+    monkeypatch.setattr("hexhub.sites.web.browse.home.VisibleLists", broken)
     answer = await page(ecto, "/")
     assert answer.status == 500
     assert b"Internal error" in answer.body

@@ -1,0 +1,59 @@
+"""Searches and lists the hosted packages and documentation that a caller may see."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from hexhub.domain.accounts import viewers
+from hexhub.http.call import Call
+from hexhub.schema import Package
+from hexhub.search import Hit, PackageSummary, PublishedRelease, Query
+
+
+class VisibleLists:
+    """The search indexes as one caller sees them, optionally only `within` some repositories."""
+
+    def __init__(self, call: Call, within: Collection[str] | None = None) -> None:
+        self._hub, self._viewer, self._today = call.hub, call.viewer, call.now.date()
+        with call.hub.store.view() as view:
+            visible = viewers.repositories(view, call.viewer)
+        self.repositories = [name for name in visible if within is None or name in within]
+
+    async def packages(self, query: Query, sort: str) -> Sequence[PackageSummary]:
+        """Return all matching packages, by relevance or by `sort`."""
+        return await self._hub.search.packages.find(self.repositories, query, sort, self._today)
+
+    async def docs(
+        self, text: str, *, package: str | None = None, limit: int, offset: int = 0
+    ) -> list[Hit]:
+        """Search the documentation, best matches first."""
+        hits = await self._hub.search.docs.find(
+            text, self.repositories, package=package, limit=limit, offset=offset
+        )
+        return [hit for hit in hits if self.includes(hit.repository, hit.package)]
+
+    async def recent(self, count: int) -> list[PublishedRelease]:
+        """Return the newest releases."""
+        found = await self._hub.search.packages.recent(self.repositories, count, self._today)
+        return [each for each in found if self.includes(each.repository, each.package)]
+
+    async def totals(self) -> tuple[int, int, int]:
+        """Count the packages, releases and downloads."""
+        await self._hub.search.packages.refresh(self._today)
+        return self._hub.search.packages.totals(self.repositories)
+
+    def summary(self, repository: str, name: str) -> PackageSummary | None:
+        """Return a package as the last search loaded it."""
+        is_visible = self.includes(repository, name)
+        return self._hub.search.packages.get(repository, name) if is_visible else None
+
+    def includes(self, repository: str, name: str) -> bool:
+        """Whether the caller may see a package."""
+        with self._hub.store.view() as view:
+            return viewers.may_see(view, self._viewer, repository, name)
+
+
+async def summarize(call: Call, package: Package) -> PackageSummary | None:
+    """Return the summary of a package that a lookup has returned."""
+    await call.hub.search.packages.refresh(call.now.date())
+    return call.hub.search.packages.get(package.repository, package.name)

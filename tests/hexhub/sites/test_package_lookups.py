@@ -1,0 +1,55 @@
+"""Public sites get hosted packages only through lookups that take the caller."""
+
+import ast
+import re
+from pathlib import Path
+
+import hexhub.sites
+
+SITES = Path(hexhub.sites.__file__).parent
+LOOKUPS = ("shared/visibility.py", "shared/visible_lists.py")
+ADMINISTRATION = ("operator/", "web/admin/")
+"""Their pipelines admit only hub administrators, who manage every package."""
+TABLES = {"Package", "Release", "ExpiredRelease"}
+UNGUARDED = re.compile(
+    r"hub\.(releases|lock_check)|search\.(packages|docs)|packages\.get_release"
+    r"|registry\.(package|sorted_releases)|(filtered|hosted)\.get|viewers\.OPERATOR"
+)
+EXCEPTIONS = {
+    "api/pipeline.py known_package": "authorizes a write, and returns only the requested name",
+    "api/releases.py _look_up_upstream": "keeps hosted names from being sent to the upstream",
+    "repo.py policy": "reads a policy, which has its own visibility",
+    "shared/archives.py viewer": "test mode has no access control under /repo",
+    "shared/availability.py blocked_in_list": "annotates the entries that a lookup returned",
+    "shared/git_releases.py permitted": "reads on a thread, after packages.get",
+    "shared/package_links.py _resolve": "rewrites the links of a page that all its readers share",
+    "shared/projects_git.py verify": "reads expired releases too, after may_see",
+    "web/browse/sitemap.py sitemap": "caches its files in the catalog",
+    "web/packages/cached_packages.py _hidden": "only removes names from a list",
+}
+
+
+def last_name(node):
+    return getattr(node, "attr", None) or getattr(node, "id", "")
+
+
+def is_unguarded(node):
+    if isinstance(node, ast.Call) and last_name(node.func) != "isinstance":
+        return any(last_name(argument) in TABLES for argument in node.args)
+    if isinstance(node, ast.ImportFrom):
+        module = node.module.rpartition(".")[2]
+        return any(UNGUARDED.fullmatch(f"{module}.{each.name}") for each in node.names)
+    return isinstance(node, ast.Attribute) and UNGUARDED.fullmatch(
+        f"{last_name(node.value)}.{node.attr}"
+    )
+
+
+def test_no_site_reads_a_package_without_the_caller():
+    found = set()
+    for path in SITES.rglob("*.py"):
+        name = path.relative_to(SITES).as_posix()
+        if not name.startswith(LOOKUPS + ADMINISTRATION):
+            for statement in ast.parse(path.read_text()).body:
+                if any(map(is_unguarded, ast.walk(statement))):
+                    found.add(f"{name} {getattr(statement, 'name', statement.lineno)}")
+    assert found == set(EXCEPTIONS)
