@@ -26,27 +26,29 @@ BASIC_REFUSED = (
 )
 
 
+def must_enroll(call: Call) -> bool:
+    """Whether the caller is a user who has to enable 2FA before changing anything.
+
+    An access token always needs it. Organization keys and CI jobs never do.
+    """
+    user = call.actor.user
+    if user is None or call.actor.is_job:
+        return False
+    if call.actor.token is None and not call.hub.require_two_factor:
+        return False
+    with call.hub.store.view() as view:
+        return two_factor.enabled(view, user.username) is None
+
+
 def check_write(call: Call) -> None:
     """Require a code for a write with an access token, and enrollment if the hub mandates 2FA.
 
     Raises Forbidden, Unauthenticated or TooManyRequests.
     """
-    user = call.actor.user
-    if user is None or (call.actor.token is None and not call.hub.require_two_factor):
-        return
-    if call.actor.is_job:
-        return  # a CI job authenticates with its OIDC token
-    with call.hub.store.view() as view:
-        factor = two_factor.enabled(view, user.username)
-    if factor is None:
-        raise Forbidden(two_factor.NEEDED)
-    if call.actor.token is None:
-        return
-    code = call.request.headers.get("x-hex-otp")
-    if code is None:
-        raise Unauthenticated(two_factor.REQUIRED, MISSING)
-    if not matches(call, factor, code):
-        raise Unauthenticated(two_factor.WRONG, INVALID)
+    require_enrollment(call)
+    actor = call.actor
+    if actor.user is not None and actor.token is not None and not actor.is_job:
+        require(call)
 
 
 def require_enrollment(call: Call) -> None:
@@ -54,11 +56,8 @@ def require_enrollment(call: Call) -> None:
 
     One administrative command can send thousands of requests, which outlast any code.
     """
-    user = call.actor.user
-    if user is not None and (call.actor.token is not None or call.hub.require_two_factor):
-        with call.hub.store.view() as view:
-            if two_factor.enabled(view, user.username) is None:
-                raise Forbidden(two_factor.NEEDED)
+    if must_enroll(call):
+        raise Forbidden(two_factor.NEEDED)
 
 
 def require(call: Call) -> None:

@@ -11,7 +11,7 @@ from hexhub.cli.accounts.access_review import format_report
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
-from hexhub.cli.framework.node import Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.formats import group_advice
 
 
@@ -56,11 +56,16 @@ def user_create(
 
 
 @user.command("list")
+@click.option("--without-2fa", is_flag=True, help="Only users who have not enabled 2FA.")
 @as_json
 @click.pass_obj
-def user_list(options: Options, as_json: bool) -> None:
+def user_list(options: Options, without_2fa: bool, as_json: bool) -> None:
     """List every account."""
     value = options.request("GET", "/users")
+    if without_2fa:
+        if any("two_factor" not in row for row in value):
+            raise Failed("this node does not report 2FA: upgrade it to 0.6.0 or later")
+        value = [row for row in value if not row["two_factor"]]
     rows = [
         (
             row["username"],

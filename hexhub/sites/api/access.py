@@ -53,3 +53,5 @@ JOB_READS = re.compile(
     r"(/\{name}(/releases/\{version}(/provenance|/download|/docs|/docs/download)?)?)?)"
 )
 """The route patterns that a CI job may read, which a build or a publishing client needs."""
+PERSONAL_KEYS = re.compile(r"(/api)?/keys(/\{key})?")
+"""The route patterns of a user's own keys."""

@@ -109,7 +109,14 @@ async def _authorize(call: Call) -> None:
             administration=allow.administration,
             publishes=f"{repository(call)}/{name}" if allow.publishing else None,
         )
-        otp.check_write(call)
+        if not _revokes_own_key(call):
+            otp.check_write(call)
+
+
+def _revokes_own_key(call: Call) -> bool:
+    """Whether a key revokes its user's keys. A leaked key must not have to wait for enrollment."""
+    is_personal = access.PERSONAL_KEYS.fullmatch(call.route.pattern) is not None
+    return is_personal and call.route.method == "DELETE" and call.actor.token is None
 
 
 def _is_job_read(call: Call) -> bool:

@@ -7,7 +7,14 @@ from datetime import datetime, timedelta
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.domain.accounts import emails, organization_keys, organizations, suspension, users
+from hexhub.domain.accounts import (
+    emails,
+    organization_keys,
+    organizations,
+    suspension,
+    two_factor,
+    users,
+)
 from hexhub.domain.accounts.missing_admins import HUB
 from hexhub.domain.auth import keys
 from hexhub.domain.core import validation
@@ -70,10 +77,14 @@ async def create_user(
 
 
 @routes.get("/users", allow=READ)
-@Spec(returns=[USER], query={"after": str | None}, paginated=True)
+@Spec(returns=[(USER, "{two_factor: bool}")], query={"after": str | None}, paginated=True)
 async def list_users(call: Call) -> StreamResponse:
     """Every account."""
-    return await table_response(call, User, lambda _, user: _user(user))
+    return await table_response(call, User, _listed_user)
+
+
+def _listed_user(view: View, user: User) -> dict[str, object]:
+    return _user(user) | {"two_factor": two_factor.enabled(view, user.username) is not None}
 
 
 @routes.post("/users/{name}/password", allow=WRITE)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.accounts import emails, organizations, suspension, users
+from hexhub.domain.accounts import emails, organizations, suspension, two_factor, users
 from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats import group_advice
@@ -44,7 +44,11 @@ def _render_users(
             for user in view.scan(User)
             if wanted in user.username or _matches_email(user, wanted)
         ]
+        only_unenrolled = call.query.get("two_factor") == "off"
+        if only_unenrolled:
+            found = [user for user in found if not two_factor.enabled(view, user.username)]
         part, pager = pipeline.paged(call, found)
+        enrolled = {user.username for user in part if two_factor.enabled(view, user.username)}
         in_use = {
             user.username: api_key_forms.usage_summary(view, f"user:{user.username}", call.now)
             for user in part
@@ -52,6 +56,8 @@ def _render_users(
     return pipeline.page(
         "users.html",
         in_use=in_use,
+        enrolled=enrolled,
+        only_unenrolled=only_unenrolled,
         errors=errors,
         me=call.actor.name,
         status=status,

@@ -38,8 +38,16 @@ PAGES_OF_FORMS = (
 """Maps form action paths to the pages that contain the forms."""
 
 
+def _page_of_form(call: Call) -> str:
+    path = call.request.raw_path.partition("?")[0]
+    for pattern, page in PAGES_OF_FORMS:
+        if found := pattern.fullmatch(path):
+            return found.expand(page)
+    return path
+
+
 async def form_pipeline(
-    call: Call, handler: Handler, *, page_of: Callable[[Call], str] | None = None
+    call: Call, handler: Handler, *, page_of: Callable[[Call], str] = _page_of_form
 ) -> StreamResponse:
     """Check the CSRF token and require sign-in or reauthentication, then run the handler.
 
@@ -63,18 +71,17 @@ async def form_pipeline(
         try:
             response = await handler(call)
         except lockouts.ConfirmationRequired as warning:
-            path = call.request.raw_path.partition("?")[0]
-            back = page_of(call) if page_of else _page_of_form(path)
+            back = page_of(call)
             return lockouts.confirmation_page(call, warning, browser_sessions.local_path(back))
         if sent and allow.credentials:
             flash.attach_default(call, response)
         return response
 
-    return await pages.web(call, checked)
+    return await pages.web(call, checked, page_of=page_of)
 
 
 def _redirect_with_return(
-    page: str, call: Call, page_of: Callable[[Call], str] | None, sent: bool
+    page: str, call: Call, page_of: Callable[[Call], str], sent: bool
 ) -> StreamResponse:
     """Redirect to `page` with a return path, preserving any submitted form values."""
     here = call.request.raw_path
@@ -82,18 +89,11 @@ def _redirect_with_return(
         # A new sign-in replaces the reauthentication.
         return pages.redirect(return_paths.with_return(page, return_paths.requested(call)))
     if sent:
-        here = page_of(call) if page_of else _page_of_form(here.partition("?")[0])
+        here = page_of(call)
     response = pages.redirect(f"{page}?return={quote(browser_sessions.local_path(here), safe='/')}")
     if sent:
         form_state.save(call, response)
     return response
-
-
-def _page_of_form(path: str) -> str:
-    for pattern, page in PAGES_OF_FORMS:
-        if found := pattern.fullmatch(path):
-            return found.expand(page)
-    return path
 
 
 def require_session(call: Call) -> tuple[User, Session]:

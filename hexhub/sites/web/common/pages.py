@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import gzip
 import secrets
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from functools import cache, partial
 from http import HTTPStatus
@@ -32,6 +32,7 @@ from hexhub.sites.shared import docs_urls
 from hexhub.sites.web.common import (
     audit_values,
     browser_sessions,
+    enrollment,
     flash,
     form_errors,
     form_state,
@@ -110,6 +111,7 @@ def templates() -> Environment:
         made.filters.update(each.FILTERS)
     made.globals.update(
         asset=static_files.url_for,
+        origin_page=lambda: enrollment.origin_page(_CALL.get()),
         owner_removal_problem=owners.removal_problem,
         snippet=setup_snippets.snippet,
         version=__version__,
@@ -283,10 +285,15 @@ async def not_found(call: Call) -> StreamResponse:
     raise NotFound
 
 
-async def web(call: Call, handler: Handler) -> StreamResponse:
-    """Authenticate the session, run a page handler and render errors as HTML."""
+async def web(
+    call: Call, handler: Handler, *, page_of: Callable[[Call], str] = return_paths.requested
+) -> StreamResponse:
+    """Authenticate the session, enforce required 2FA, run a handler and render errors as HTML.
+
+    `page_of` returns the page that contains a submitted form.
+    """
     await _compile_templates(call.route.handler)
-    response = await _handle(call, handler)
+    response = await _handle(call, handler, page_of)
     if call.session is not None:
         # A sibling host's images and scripts are requested with the cookie too. Whether they load
         # would reveal private names.
@@ -294,13 +301,18 @@ async def web(call: Call, handler: Handler) -> StreamResponse:
     return response
 
 
-async def _handle(call: Call, handler: Handler) -> StreamResponse:
+async def _handle(call: Call, handler: Handler, page_of: Callable[[Call], str]) -> StreamResponse:
     token = _CALL.set(call)
     try:
         await browser_sessions.authenticate_session(call)
         keyed = call.route.allow is FOLLOWER and "key" in call.query
         if call.route.allow in (READER, FOLLOWER) and not keyed and _must_sign_in(call):
             return redirect(f"/login?return={quote(call.request.raw_path)}")
+        if enrollment.blocks(call):
+            browser_sessions.check_csrf(call)  # or another site could prefill the form
+            response = redirect(enrollment.start_url(call, page_of(call)))
+            form_state.save(call, response)
+            return response
         return await handler(call)
     except (HubError, ClusterError) as problem:
         status, message = responses.status_of(problem)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import secrets
+from functools import partial
 
 import segno
 from aiohttp.web import Response, StreamResponse
@@ -17,7 +18,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import TwoFactor
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import enrollment, pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -26,7 +27,12 @@ from hexhub.sites.web.common.form_pipelines import (
     require_session,
 )
 
-routes = Routes(form_pipeline)
+
+def _status_page(call: Call) -> str:
+    return enrollment.step_url(enrollment.PAGE, enrollment.return_path(call))
+
+
+routes = Routes(partial(form_pipeline, page_of=_status_page))
 
 SECRET_SIZE = 20
 """Bytes, as RFC 4226 §4 recommends for SHA-1."""
@@ -44,6 +50,7 @@ async def show(call: Call) -> StreamResponse:
         factor=factor,
         required=call.hub.require_two_factor,
         wrong=None,
+        back=enrollment.return_path(call),
     )
 
 
@@ -57,14 +64,16 @@ async def begin(call: Call) -> StreamResponse:
         call.hub.keys.sealing_key, otp.PURPOSE, secret, nonce, store.schema_number
     )
     await store.transact(two_factor.begin, user.username, wrapped, call.now)
-    return pages.redirect("/dashboard/security/setup")
+    return pages.redirect(
+        enrollment.step_url("/dashboard/security/setup", enrollment.return_path(call))
+    )
 
 
 @routes.get("/dashboard/security/setup", allow=RECENTLY_AUTHENTICATED)
 async def setup(call: Call) -> StreamResponse:
     """Show the pending secret as a QR code and as text."""
     factor = _pending(call)
-    return pages.redirect("/dashboard/security") if factor is None else _setup(call, factor, None)
+    return pages.redirect(_status_page(call)) if factor is None else _setup(call, factor, None)
 
 
 def _pending(call: Call) -> TwoFactor | None:
@@ -87,6 +96,7 @@ def _setup(call: Call, factor: TwoFactor, wrong: str | None, status: int = 200) 
         secret=grouped,
         address=address,
         wrong=wrong,
+        back=enrollment.return_path(call),
     )
 
 
@@ -99,7 +109,7 @@ async def confirm(call: Call) -> StreamResponse:
     """Verify the code, enable two-factor authentication and show the recovery codes once."""
     factor = _pending(call)
     if factor is None:
-        return pages.redirect("/dashboard/security")
+        return pages.redirect(_status_page(call))
     try:
         right = otp.matches(call, factor, form_text(call, "code"))
     except TooManyRequests as error:
@@ -115,7 +125,9 @@ async def confirm(call: Call) -> StreamResponse:
         tuple(otp.recovery_hash(call.hub, code) for code in codes),
         call.now,
     )
-    return pages.page("user/dashboard_recovery.html", codes=codes, fresh=True)
+    return pages.page(
+        "user/dashboard_recovery.html", codes=codes, fresh=True, back=enrollment.return_path(call)
+    )
 
 
 def _new_codes() -> list[str]:
@@ -135,7 +147,9 @@ async def rotate(call: Call) -> StreamResponse:
         tuple(otp.recovery_hash(call.hub, code) for code in codes),
         call.now,
     )
-    return pages.page("user/dashboard_recovery.html", codes=codes, fresh=False)
+    return pages.page(
+        "user/dashboard_recovery.html", codes=codes, fresh=False, back=enrollment.PAGE
+    )
 
 
 @routes.post("/dashboard/security/off", allow=RECENTLY_AUTHENTICATED)
@@ -145,7 +159,7 @@ async def turn_off(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, user.username)
     if factor is None:
-        return pages.redirect("/dashboard/security")
+        return pages.redirect(_status_page(call))
     if not otp.matches(call, factor, form_text(call, "code")):
         return pages.page(
             "user/dashboard_security.html",
@@ -155,4 +169,4 @@ async def turn_off(call: Call) -> StreamResponse:
             wrong=WRONG,
         )
     await call.hub.store.transact(two_factor.disable, call.origin, user.username, call.now)
-    return pages.redirect("/dashboard/security")
+    return pages.redirect(_status_page(call))

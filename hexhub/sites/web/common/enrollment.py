@@ -1,0 +1,78 @@
+"""Required two-factor authentication in the web UI: a change leads to enrollment, and back."""
+
+from __future__ import annotations
+
+from urllib.parse import quote
+
+from hexhub.http import otp
+from hexhub.http.call import Call
+from hexhub.sites.web.common import browser_sessions
+
+PAGE = "/dashboard/security"
+ORIGIN_FIELD = "origin_page"
+"""The form field with the URL of the form's page. The pages forbid the `Referer` header."""
+
+EXEMPT = frozenset(
+    {
+        # Enrollment, and the reauthentication that it requires
+        "/dashboard/security/begin",
+        "/dashboard/security/confirm",
+        "/login/confirm",
+        "/login/confirm/code",
+        "/login/confirm/link",
+        "/login/confirm/mail",
+        # Signing in and out
+        "/first-run",
+        "/login",
+        "/login/code",
+        "/login/link",
+        "/login/sso/account",
+        "/logout",
+        "/signup",
+        # Account recovery
+        "/dashboard/password",
+        "/email/verify",
+        "/password/new",
+        "/password/reset",
+        # Revoking one's own credentials
+        "/dashboard/keys/revoke",
+        "/dashboard/keys/revoke-all",
+        "/dashboard/keys/tokens/{token}/revoke",
+        "/dashboard/sessions/revoke",
+        "/dashboard/sessions/{session}/revoke",
+        # These work without a session.
+        "/mails/off",
+        "/theme",
+        # This only looks up a device's code. Approving the device is not exempt.
+        "/oauth/device",
+    }
+)
+"""The patterns of the forms that work without enrollment. All others require it."""
+
+
+def blocks(call: Call) -> bool:
+    """Whether the request is a change that has to wait for the user's enrollment."""
+    return call.route.method != "GET" and call.route.pattern not in EXEMPT and otp.must_enroll(call)
+
+
+def origin_page(call: Call | None) -> str:
+    """Return the URL that a page's forms must carry, or nothing if they do not need one."""
+    if call is None or not otp.must_enroll(call):
+        return ""
+    return call.request.raw_path if call.route.method == "GET" else ""
+
+
+def start_url(call: Call, fallback: str) -> str:
+    """Return the URL of enrollment, which leads back to the page of the submitted form."""
+    back = browser_sessions.local_path(call.body.get(ORIGIN_FIELD), fallback)
+    return step_url(PAGE, browser_sessions.local_path(back))
+
+
+def return_path(call: Call) -> str:
+    """Return the page to open after enrollment."""
+    return browser_sessions.local_path(call.parameter("return"), PAGE)
+
+
+def step_url(path: str, back: str) -> str:
+    """Return the URL of an enrollment step that retains the return path."""
+    return path if back == PAGE else f"{path}?return={quote(back)}"
