@@ -11,6 +11,7 @@ from hexhub.domain.core import cluster_version, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Errors, Forbidden, Invalid
+from hexhub.formats.spelling import nearest
 from hexhub.schema import PUBLIC, Organization, Package, Permission
 
 PERMISSIONS_MAX = 100
@@ -104,6 +105,11 @@ def parse(owner: str, item: object) -> Permission:
     """Normalize one permission without checking the owner's access to it. Raises Invalid."""
     if not isinstance(item, dict):
         raise Invalid({"permissions": "expected type list(map)"})
+    # Hex's API ignores unknown fields, but a permission without its resource is the widest one.
+    if "resource" not in item and (
+        typo := nearest("resource", (str(key)[:40].lower() for key in item))
+    ):
+        raise Invalid({"permissions": {"resource": f"is misspelled as {typo!a}"}})
     domain, resource = item.get("domain"), item.get("resource")
     resource = None if resource == "" else resource
     kind, _, name = owner.partition(":")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
+from typing import Literal
 
 from aiohttp.web import StreamResponse
 
@@ -35,6 +36,7 @@ USER = """{username: str, email: str|null, email_verified: bool, admin: bool,
     disabled: bool, suspended_by: [str], password: bool, created_at: time}"""
 KEY = """{name: str, permissions: [str], made_by=created_by: str|null,
     revoke_at: time|null, created_at: time, used_at: time|null}"""
+RequestedPermission = dict[Literal["domain", "resource"], str | None]
 
 
 def _user(user: User) -> dict[str, object]:
@@ -200,7 +202,7 @@ async def create_key(
     name: str,
     user: str | None,
     org: str | None,
-    permissions: list[dict[str, str | None]] | None,
+    permissions: list[RequestedPermission] | None,
     expires_s: int | None,
 ) -> object:
     """Create a key; only this response contains its secret."""
@@ -262,7 +264,7 @@ async def change_permissions(
     *,
     user: str | None,
     org: str | None,
-    permission: dict[str, str | None],
+    permission: RequestedPermission,
     remove: bool,
 ) -> object:
     """Grant a key another permission, or remove one (`remove`)."""

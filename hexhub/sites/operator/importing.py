@@ -261,7 +261,9 @@ async def list_releases(call: Call, *, package: Query[str]) -> StreamResponse:
 
 
 @routes.post("/import/docs", allow=WRITE)
-@Spec(returns="{state: str}", query={"repository": str | None}, upload=True)
+@Spec(
+    returns="{state: str}", query={"repository": str | None}, ignored_query=("user",), upload=True
+)
 async def import_docs(
     call: Call, *, package: Query[str], version: Query[str], dry_run: Query[bool]
 ) -> object:
@@ -292,7 +294,7 @@ async def import_docs(
 
 
 @routes.post("/import/owner", allow=WRITE)
-@Spec(returns="{state: str}", query={"repository": str | None})
+@Spec(returns="{state: str}", query={"repository": str | None}, ignored_query=("user",))
 async def import_owner(
     call: Call, *, package: str, username: str, level: str | None, replace: bool
 ) -> object:
@@ -317,7 +319,7 @@ async def import_owner(
 
 
 @routes.post("/import/retirement", allow=WRITE)
-@Spec(returns="{state: str}", query={"repository": str | None})
+@Spec(returns="{state: str}", query={"repository": str | None}, ignored_query=("user",))
 async def import_retirement(
     call: Call, *, package: str, version: str, reason: str, message: str | None
 ) -> object:

@@ -3,6 +3,7 @@
 The keyword-only parameters of a handler are the fields of its JSON body, or with `Query` its query
 parameters. A nullable parameter is optional, and so is a `bool`, which may be sent in either place.
 A trailing underscore, which avoids a keyword or a module's name, is not part of the field's name.
+Declare a nested object as a `dict` with `Literal` keys, so that unknown fields are rejected.
 
 Where and how long a route runs is in `formats/admin_requests.py`, because the CLI needs that
 before it sends a request, and must not import the server.
@@ -11,6 +12,7 @@ before it sends a request, and must not import the server.
 from __future__ import annotations
 
 import inspect
+import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, wraps
@@ -31,6 +33,7 @@ from hexhub.sites.operator import shapes, standard_names
 JSON = "application/json"
 BYTES = "application/octet-stream"
 ECHOED_LENGTH_MAX = 255
+_UNKNOWN_KEY = re.compile(r"Invalid enum value (.+) - at `key`")
 
 T = TypeVar("T")
 Query = Annotated[T, "query"]
@@ -45,6 +48,8 @@ class Spec:
     """Further fields, which a shared function reads from the call, with their types."""
     query: Mapping[str, Any] = field(default_factory=dict)
     """Like `body`."""
+    ignored_query: tuple[str, ...] = ()
+    """Query parameters that a released client sends, and that have no effect."""
     checks_unknown_fields: bool = False
     """Whether the handler rejects unknown body fields itself."""
     status: int = 200
@@ -128,10 +133,12 @@ def check_parameters(call: Call) -> None:
     parameters.reject_unsupported_dry_run(call)
     if not spec.checks_unknown_fields:
         _reject_unknown_fields(call, spec)
-    # Other unknown query parameters are ignored, as in every release.
     if flags := [name for name, kind in spec.body.items() if kind is bool]:
         known = (*spec.body, *spec.query, *parameters.DRY_RUN)
         parameters.reject_near_misses(call, *flags, known=known)
+    if call.route.method != "GET":
+        _reject_unknown_query(call, spec, flags)
+    _reject_null_flags(call, flags)
     validation.check(
         {name: _problem(call.body.get(name), kind) for name, kind in spec.body.items()}
         | {name: _problem(call.query.get(name), kind) for name, kind in spec.query.items()}
@@ -151,6 +158,26 @@ def _reject_unknown_fields(call: Call, spec: Spec) -> None:
             raise Invalid({shown: f"is unknown{suggestion(shown, tuple(spec.body))}"})
 
 
+def _reject_unknown_query(call: Call, spec: Spec, flags: list[str]) -> None:
+    """Raise BadRequest, because an ignored parameter, such as `org`, can widen a change."""
+    known = (*spec.query, *flags)
+    for name in call.query:
+        if name in (*known, *spec.ignored_query, *parameters.DRY_RUN):
+            continue
+        if name in spec.body:
+            raise BadRequest(f"Send {name} in the JSON body, not in the query.")
+        accepted = ", ".join(known) or "none"
+        shown = name[:ECHOED_LENGTH_MAX]
+        raise BadRequest(f"Unknown query parameter {shown!a}. This route accepts: {accepted}.")
+
+
+def _reject_null_flags(call: Call, flags: list[str]) -> None:
+    """Raise Invalid, because a flag's default can be its wider meaning, as with `admin`."""
+    for name in (*flags, *parameters.DRY_RUN):
+        if name in call.body and call.body[name] is None:
+            raise Invalid({name: "must be true or false"})
+
+
 def _problem(value: object, kind: object) -> str | None:
     if value is None:
         return validation.BLANK if is_required(kind) else None
@@ -159,5 +186,7 @@ def _problem(value: object, kind: object) -> str | None:
     try:
         msgspec.convert(value, kind)
     except msgspec.ValidationError as error:
+        if unknown := _UNKNOWN_KEY.match(str(error)):
+            return f"has the unknown field {unknown[1][:ECHOED_LENGTH_MAX]}"
         return str(error).replace("Expected", "expected", 1)
     return None

@@ -21,6 +21,8 @@ def invalid_bodies(spec):
     for name, kind in spec.body.items():
         if is_required(kind):
             yield {}, 422, name
+        if kind is bool:
+            yield {name: None}, 422, name
 
 
 async def test_both_transports_reject_what_a_declaration_excludes(tmp_path):
@@ -37,6 +39,11 @@ async def test_both_transports_reject_what_a_declaration_excludes(tmp_path):
             async with aiohttp.ClientSession(connector=aiohttp.UnixConnector(str(socket))) as local:
                 for route in operator.routes():
                     spec, path = spec_of(route.handler), re.sub(r"\{\w+\}", "mara", route.pattern)
+                    if route.method != "GET":
+                        response = await local.request(
+                            route.method, f"http://hub{path}?tenant=acme"
+                        )
+                        assert (response.status, "tenant" in await response.text()) == (400, True)
                     if route.method == "GET" or spec.upload:
                         continue
                     for body, status, field in invalid_bodies(spec):
@@ -60,3 +67,25 @@ async def test_both_transports_reject_what_a_declaration_excludes(tmp_path):
                     assert (await local.post(f"http://hub{path}", **sent)).status == 400
                     assert (await root.request("POST", f"/api/admin{path}", **sent)).status == 400
         assert count_records() == before
+
+
+async def test_a_mistake_never_selects_the_wider_permission(hub):
+    root = await hub.user("root", admin=True, permissions=("admin", "api"))
+    await hub.organization("acme", await hub.user("mara"))
+    typo, key = {"domain": "api", "resourse": "read"}, {"name": "new", "user": "mara"}
+    for path, body, status, named in (
+        ("/admin/users/mara/admin", {"admin": None}, 422, "admin"),
+        ("/admin/keys", key | {"permissions": [typo]}, 422, "unknown field 'resourse'"),
+        ("/admin/keys/test/permissions", {"user": "mara", "permission": typo}, 422, "resourse"),
+        ("/keys", {"name": "new", "permissions": [typo]}, 422, "resourse"),
+        ("/admin/keys?expires_s=60", key, 400, "JSON body"),
+        ("/admin/hooks?organization=acme", {"url": "http://127.0.0.1/hook"}, 400, "accepts: org"),
+    ):
+        response = await root.post(f"/api{path}", body)
+        assert (response.status, named in response.body.decode()) == (status, True), response
+    released = {
+        "org": None,
+        "expires_s": None,
+        "permissions": [{"domain": "api", "resource": None}],
+    }
+    assert (await root.post("/api/admin/keys", key | released)).status == 201
