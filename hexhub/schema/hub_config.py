@@ -58,3 +58,5 @@ class AppliedPart(Record, kw_only=True):
     kind: str
     name: tuple[str, ...]
     applied_at: datetime
+    account: str | None = None
+    """For a member that the file names by email address: the user who received the role."""

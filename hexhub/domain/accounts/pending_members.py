@@ -13,6 +13,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import memberships
 from hexhub.domain.core import audit, audit_params, mail_queue
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.managed_items import get_managed, managed_row
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import ExpectedMember, Membership, Organization, User
 
@@ -100,6 +101,9 @@ def grant_pending_roles(
         if new and seats is not None and tx.count(Membership, row.organization) >= seats:
             continue
         tx.delete(row)
+        entry = (row.organization, row.who)
+        if row.who != user.username and get_managed(tx, "member", entry):
+            tx.put(managed_row("member", entry, now, user.username))  # the address may change
         role = memberships.highest(
             row.role, memberships.manual_role(tx, row.organization, user.username)
         )

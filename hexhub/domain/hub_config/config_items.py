@@ -12,12 +12,12 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import memberships, organizations, pending_members, users
+from hexhub.domain.accounts import memberships, organizations, pending_members
 from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import publishing_rules, quotas
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import upstream_items, webhooks_items
+from hexhub.domain.hub_config import member_entries, upstream_items, webhooks_items
 from hexhub.domain.lifecycle import retention
 from hexhub.domain.operations import notices, sources, upstreams
 from hexhub.domain.projects import accepted_advisories
@@ -27,7 +27,6 @@ from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
 from hexhub.errors import Invalid
 from hexhub.formats.hub_config_file import AcceptedAdvisory, HubFile, Notice, Publisher, Quota
-from hexhub.formats.spelling import one_of
 from hexhub.schema import (
     PUBLIC,
     AcceptedAdvisory as AcceptedRow,
@@ -148,26 +147,8 @@ def _member(view: View, name: Name) -> Iterator[tuple[Name, Any]]:
 
 def _pending(view: View, expected: ExpectedMember) -> Iterator[tuple[Name, Any]]:
     name = (expected.organization, expected.who)
-    if member_name(view, name) == name and view.get(User, expected.who) is None:
+    if member_entries.resolve(view, name) == name and view.get(User, expected.who) is None:
         yield name, expected.role
-
-
-def resolve_members(view: View, wanted: Parts) -> Parts:
-    """Validate members, and replace email addresses with usernames where an account exists."""
-    found: Parts = {}
-    for given, role in wanted.items():
-        if role not in memberships.ROLES:
-            raise Invalid({f"member {' '.join(given)}": {"role": one_of(memberships.ROLES)}})
-        if found.setdefault(member_name(view, given), role) != role:
-            raise Invalid({f"member {' '.join(given)}": "is listed twice, with different roles"})
-    return found
-
-
-def member_name(view: View, name: Name) -> Name:
-    """Replace a member's email address with the username, if an account has verified it."""
-    where, who = name[0], name[1].lower()
-    user = users.find_by_address(view, who) if "@" in who else None
-    return where, user.username if user else who
 
 
 def _put_member(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:

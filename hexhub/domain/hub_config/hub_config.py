@@ -19,8 +19,10 @@ from cluster import Record, Transaction, View
 from hexhub.domain.accounts import memberships
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.managed_items import get_managed
 from hexhub.domain.hub_config import config_items, steps, upstream_items, webhooks_items
 from hexhub.domain.hub_config.config_items import ALLOWED_NAME, KINDS, REMOVED_ISSUER, Name, Parts
+from hexhub.domain.hub_config.member_entries import Members
 from hexhub.domain.hub_config.steps import Change, CurrentItems, Prune, Put, Step
 from hexhub.domain.hub_config.upstream_items import UPSTREAM
 from hexhub.domain.hub_config.webhooks_items import HOOK, Box
@@ -105,7 +107,7 @@ def _export_issuers(view: View, existing: list[tuple[Name, Any]]) -> dict[str, A
     return {
         name[0]: value
         for name, value in existing
-        if (name, value) != default or steps.is_managed(view, "issuer", name)
+        if (name, value) != default or get_managed(view, "issuer", name)
     }
 
 
@@ -283,19 +285,20 @@ def _run(
         # An apply that an earlier release left unfinished has no such kind.
         UPSTREAM: upstream_items.resolve_all(tx, wanted.get(UPSTREAM, {}), box, now),
     }
-    wanted = wanted | {"member": config_items.resolve_members(tx, wanted["member"])}
+    members = Members(tx, wanted["member"], prune=prune)
+    wanted = wanted | {"member": members.wanted}
     rows: dict[tuple[str, Name], Record] = {}
     for kind, items in resolved.items():
         wanted[kind] = {name: value for name, (value, _) in items.items()}
         rows |= {(kind, name): row for name, (_, row) in items.items()}
     current = CurrentItems(tx, whole=True)
-    for put in _puts(tx, wanted, rows, current):
+    for put in _puts(tx, wanted, members, rows, current):
         change = put.run(tx, origin, current, now)
         yield put, change
         if change is not None:
             now += timedelta(microseconds=1)  # a publisher's ID is its creation time
     current = CurrentItems(tx, whole=True)
-    for step in _prunes(tx, wanted) if prune else ():
+    for step in _prunes(tx, wanted, members) if prune else ():
         yield step, step.run(tx, origin, current, now)
         now += timedelta(microseconds=1)
 
@@ -303,6 +306,7 @@ def _run(
 def _puts(
     view: View,
     wanted: dict[str, Parts],
+    members: Members,
     rows: Mapping[tuple[str, Name], Record],
     current: CurrentItems,
 ) -> Iterator[Put]:
@@ -317,7 +321,9 @@ def _puts(
         order = _built_in_first if kind.word == "issuer" else _administrators_first
         for name, value in sorted(items.items(), key=order):
             same = steps.has_value(view, kind, current.including(kind, name), name, value)
-            if same and (kind.word, name) in managed:
+            bind = members.to_bind[name] if kind.word == "member" else ()
+            unbind = members.to_unbind[name] if kind.word == "member" else ()
+            if same and (kind.word, name) in managed and not (bind or unbind):
                 continue
             is_edit = kind.word == "publisher" and not same
             row = rows.get((kind.word, name))
@@ -325,6 +331,8 @@ def _puts(
                 kind=kind.word,
                 name=name,
                 value=value,
+                bind=bind,
+                unbind=unbind,
                 has_admin=kind.word == "organization" and name[0] in with_admin,
                 replaces=_edited_publisher(view, name, items) if is_edit else None,
                 hook=row if isinstance(row, Hook) else None,
@@ -335,7 +343,7 @@ def _puts(
 def _edited_publisher(view: View, name: Name, wanted: Parts) -> Name | None:
     """Return the managed publisher that `name` is an edit of, if any."""
     for old in config_items.edited_publishers(view, name, wanted[name]):
-        if old not in wanted and steps.is_managed(view, "publisher", old):
+        if old not in wanted and get_managed(view, "publisher", old):
             return old
     return None
 
@@ -360,11 +368,12 @@ def serialize_change(change: Change) -> dict[str, Any]:
     } | ({"withholds": list(change.withholds)} if change.withholds else {})
 
 
-def _prunes(view: View, wanted: dict[str, Parts]) -> Iterator[Prune]:
+def _prunes(view: View, wanted: dict[str, Parts], members: Members) -> Iterator[Prune]:
     """Yield a step for each managed item that is no longer wanted."""
     managed: dict[str, list[Name]] = defaultdict(list)
     for row in view.scan(AppliedPart):
         managed[row.kind].append(row.name)
+    managed["member"] = list(members.managed)
     with_members = {name[0] for name in wanted["member"]}
     items = [
         (kind.word, name)
@@ -375,9 +384,10 @@ def _prunes(view: View, wanted: dict[str, Parts]) -> Iterator[Prune]:
     # Pruning a mapping to hub administration can demote the caller, which stops a large apply.
     for word, name in sorted(items, key=_is_administrator_mapping):
         is_member = word == "member"
-        if (config_items.member_name(view, name) if is_member else name) not in wanted[word]:
+        if name not in wanted[word]:
             keep = is_member and name[0] not in with_members
-            yield Prune(kind=word, name=name, keep_last_admin=keep)
+            unbind = members.to_unbind[name] if is_member else ()
+            yield Prune(kind=word, name=name, unbind=unbind, keep_last_admin=keep)
 
 
 def _is_administrator_mapping(item: tuple[str, Name]) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -13,7 +12,8 @@ import msgspec
 
 from cluster import KeyInvalid, Transaction, View
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import config_items
+from hexhub.domain.core.managed_items import managed_row
+from hexhub.domain.hub_config import config_items, member_entries
 from hexhub.domain.hub_config.config_items import KINDS, Kind, Name, Parts
 from hexhub.domain.operations import upstreams
 from hexhub.domain.webhooks import webhooks
@@ -63,12 +63,16 @@ class _Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, tag=T
 
     kind: str
     name: Name
+    unbind: tuple[str, ...] = ()
+    """For a member: the email addresses by which the file no longer names the account."""
 
 
 class Put(_Step, frozen=True, kw_only=True):
     """Make an item managed, and give it a value."""
 
     value: Any = None
+    bind: tuple[str, ...] = ()
+    """For a member: the email addresses by which the file newly names the account."""
     has_admin: bool = False
     """For an organization: whether the file lists an administrator."""
     replaces: Name | None = None
@@ -89,6 +93,10 @@ class Put(_Step, frozen=True, kw_only=True):
         same = has_value(tx, kind, existing, name, self.value)
         if not same or tx.get(AppliedPart, managed.id) is None:
             tx.put(managed)  # on every change, for `batches.revision`
+        if self.kind == member_entries.KIND:
+            # The account of an address may have been created since the step was planned.
+            bind = self.bind if name == self.name else self.name[1:]
+            member_entries.update_bindings(tx, name, bind, self.unbind, now)
         if same:
             return None
         previous = name
@@ -123,6 +131,8 @@ class Prune(_Step, frozen=True, kw_only=True):
         kind = _KINDS[self.kind]
         name = _current_name(tx, kind, self.name)
         tx.delete(managed_row(self.kind, self.name, now))
+        if self.unbind:
+            member_entries.update_bindings(tx, name, (), self.unbind, now)
         existing = current.including(kind, name)
         if name not in existing:
             return None
@@ -138,27 +148,13 @@ Step = Put | Prune
 
 
 def _current_name(view: View, kind: Kind, name: Name) -> Name:
-    return config_items.member_name(view, name) if kind.word == "member" else name
+    return member_entries.resolve(view, name) if kind.word == "member" else name
 
 
 def has_value(view: View, kind: Kind, existing: Parts, name: Name, value: Any) -> bool:
     """Whether an item needs no change."""
     same = (existing[name] == value) if name in existing else (value in kind.defaults)
     return same and not kind.is_broken(view, name)
-
-
-def managed_row(kind: str, name: Name, now: datetime) -> AppliedPart:
-    """Build the row that marks an item as managed."""
-    return AppliedPart(id=_managed_id(kind, name), kind=kind, name=name, applied_at=now)
-
-
-def is_managed(view: View, kind: str, name: Name) -> bool:
-    """Whether an applied file has named the item."""
-    return view.get(AppliedPart, _managed_id(kind, name)) is not None
-
-
-def _managed_id(kind: str, name: Name) -> str:
-    return hashlib.sha256("\0".join((kind, *name)).encode()).hexdigest()
 
 
 @contextmanager
