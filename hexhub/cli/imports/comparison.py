@@ -5,7 +5,7 @@ The same comparison selects the writes of an import and verifies their result.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -29,6 +29,8 @@ class Expected:
     """The levels of the owners that have an account; None if owners are not compared."""
     docs: dict[str, str] = field(default_factory=dict)
     """The checksums or NO_DOCS by version, once the source has responded."""
+    organizations: frozenset[str] = frozenset()
+    """The names that are organizations on the hub."""
 
 
 @dataclass(frozen=True)
@@ -57,7 +59,7 @@ def compare(expected: Expected, hub: HubPackage) -> Iterator[Difference]:
     for version in hub.releases.keys() - expected.releases.keys():
         yield Difference("release", version, "is on the hub, but not in the source", False)
     if hub.releases:
-        for each in compare_owners(expected.owners, hub):
+        for each in compare_owners(expected, hub):
             if not hub.limited or (each.part == "owner" and not each.fixable):
                 yield each
 
@@ -137,8 +139,9 @@ def _compare_retirement(
     yield _unless_changed("retirement", version, text, version in changes.retirements)
 
 
-def compare_owners(owners: Mapping[str, str] | None, hub: HubPackage) -> Iterator[Difference]:
+def compare_owners(expected: Expected, hub: HubPackage) -> Iterator[Difference]:
     """Compare owners. Full owners come first, so that the package always has one."""
+    owners = expected.owners
     if owners is None:
         return
     changes = hub.changes
@@ -148,6 +151,10 @@ def compare_owners(owners: Mapping[str, str] | None, hub: HubPackage) -> Iterato
         if actual == level or stands_in:
             continue
         text = f"is {actual} on the hub instead of {level}" if actual else "missing on the hub"
+        if name in expected.organizations and not _may_transfer(expected, hub):
+            advice = f"to replace the current owners, run `mix hex.owner transfer {expected.name} {name}`"
+            yield Difference("owner", name, f"{text}; {advice}", False)
+            continue
         yield _unless_changed("owner", name, text, changes.transferred or name in changes.owners)
     for name in sorted(hub.owners.keys() - owners.keys()):
         # `--user` stands in for as long as no full owner has an account.
@@ -159,3 +166,10 @@ def compare_owners(owners: Mapping[str, str] | None, hub: HubPackage) -> Iterato
         if "full" in owners.values() or not stands_in:
             text = "is an owner on the hub only"
             yield Difference("owner/remove", name, text, name == changes.stand_in)
+
+
+def _may_transfer(expected: Expected, hub: HubPackage) -> bool:
+    """A transfer removes all owners, so the import must be able to add each of them again."""
+    users = (expected.owners or {}).keys() - expected.organizations
+    is_restorable = hub.owners.keys() <= {*users, hub.changes.stand_in}
+    return is_restorable and not (hub.limited or hub.changes.owners)

@@ -56,6 +56,7 @@ class Pipeline:
         self._source, self._target, self._report = source, target, report
         self._user, self._dry_run = user, dry_run
         self._usernames: set[str] = set()
+        self._organizations: frozenset[str] = frozenset()
         self._preview = Preview(None, ())
         self._roles: dict[str, str] | None = None
         self._done = self._failures = 0
@@ -65,6 +66,7 @@ class Pipeline:
         names = await self._source.names()
         accounts = await self._target.accounts()
         self._usernames = set(accounts)
+        self._organizations = await self._target.owning_organizations()
         if self._dry_run:
             self._preview = Preview(await self._target.quota(), accounts.values())
         try:
@@ -146,7 +148,8 @@ class Pipeline:
                 self._report.skipped[each.file] = (
                     "another file has this version, with other content"
                 )
-        expected = Expected(name, releases, await self._read_owners(name))
+        owners = await self._read_owners(name)
+        expected = Expected(name, releases, owners, organizations=self._organizations)
         hub = await self._target.read(name)
         if hub.limited:
             self._report.unverified["hub"] = LIMITED
@@ -202,7 +205,7 @@ class Pipeline:
         )
 
     async def _read_owners(self, name: str) -> dict[str, str] | None:
-        """Return the source's owners who have an account on the hub."""
+        """Return the source's owners that are users or organizations on the hub."""
         report = self._report
         try:
             owners = await self._source.owners(name)
@@ -213,14 +216,17 @@ class Pipeline:
             return None
         if owners is None:
             return None
-        for username in owners.keys() - self._usernames:
+        unknown = owners.keys() - self._usernames - self._organizations
+        for username in unknown:
             label = f"owner {username} of {name}"
             if self._source.accounts is None:
                 report.counts["owners without an account here"] += 1
-                report.warnings[label] = "has no account: create it, and run this again"
+                report.warnings[label] = (
+                    "has no account: create the user or organization, and run this again"
+                )
             else:
                 report.skipped[label] = f"there is no user {username}"
-        return {user: level for user, level in owners.items() if user in self._usernames}
+        return {user: level for user, level in owners.items() if user not in unknown}
 
     async def _import_release(
         self, expected: Expected, release: SourceRelease, hub: HubPackage
@@ -293,7 +299,8 @@ class Pipeline:
         """Return a full owner who may publish, or `--user`; None if a preview lacks the account."""
         owners = (name for name, level in (expected.owners or {}).items() if level == "full")
         roles = self._roles
-        able = (name for name in owners if roles is None or roles.get(name, "read") != "read")
+        users = (name for name in owners if name not in self._organizations)
+        able = (name for name in users if roles is None or roles.get(name, "read") != "read")
         publisher = next(able, self._user)
         return None if roles is None and publisher in self._preview.users else publisher
 
@@ -323,11 +330,24 @@ class Pipeline:
 
     async def _import_owners(self, expected: Expected, hub: HubPackage) -> None:
         owners = expected.owners or {}
-        differences = list(comparison.compare_owners(owners, hub))
+        differences = list(comparison.compare_owners(expected, hub))
         if same := len(owners.keys() - {each.key for each in differences}):
             self._report.counts["owner there"] += same
+        transfers = [
+            each
+            for each in differences
+            if each.fixable and each.key in owners.keys() & self._organizations
+        ]
+        if transfers:  # first, because it removes the other owners
+            await self._write(
+                expected, transfers[0], {"username": transfers[0].key, "replace": True}
+            )
+            hub = await self._target.read(expected.name)
+            differences = list(comparison.compare_owners(expected, hub))
         for difference in differences:
             username = difference.key
+            if username in self._organizations:
+                continue
             if hub.limited and username in hub.owners:
                 continue  # That hub can only add an owner.
             body: dict[str, object] = {"username": username}

@@ -68,6 +68,12 @@ class Target:
         """Return the primary email address of each account."""
         return {row["username"]: row["email"] for row in await self._request("GET", "/users")}
 
+    async def owning_organizations(self) -> frozenset[str]:
+        """Return the organizations that can own a package here. Only public packages have one."""
+        if self.repository != PUBLIC:
+            return frozenset()
+        return frozenset(row["name"] for row in await self._request("GET", "/orgs"))
+
     async def quota(self) -> Quota | None:
         """Return the repository's quota, if it has one."""
         rows = await self._request("GET", "/quotas")

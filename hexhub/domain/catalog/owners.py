@@ -24,10 +24,16 @@ def all_of(view: View, package: Package) -> list[Owner]:
     return list(view.scan(Owner, package.repository, package.name))
 
 
+def resolve(view: View, who: str) -> Organization | User:
+    """Find a possible owner by name, or a user by public email address. Raises NotFound."""
+    return view.get(Organization, who) or users.find_public(view, who)
+
+
 def find(view: View, viewer: Viewer, repository: str, name: str, who: str) -> Owner:
     """One owner, by user name or public address. Raises NotFound."""
     package = packages.find(view, viewer, repository, name)
-    username = who if view.get(Organization, who) else users.find_public(view, who).username
+    account = resolve(view, who)
+    username = account.name if isinstance(account, Organization) else account.username
     owner = view.get(Owner, package.repository, package.name, username)
     if owner is None:
         raise NotFound
@@ -54,12 +60,12 @@ def put(
     package = _writable(tx, origin, repository, name)
     if level not in (None, FULL, MAINTAINER):
         raise Invalid({"level": "is invalid"})
-    organization = tx.get(Organization, who)
-    if organization is not None:
+    account = resolve(tx, who)
+    if isinstance(account, Organization):
         _check_organization(level, transfer)
-        username = organization.name
+        username = account.name
     else:
-        username = users.find_public(tx, who).username
+        username = account.username
         _check_member(tx, repository, username)
     current = tx.get(Owner, repository, name, username)
     wanted = str(level or (current.level if current else FULL))

@@ -22,7 +22,7 @@ from hexhub.domain.publishing import admission, docs, import_history, releases, 
 from hexhub.domain.publishing.admission import Action, Settings, Submission, UpstreamLookup
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.errors import Forbidden, Invalid, NotFound
-from hexhub.schema import Owner, Package, Release, StagedRelease
+from hexhub.schema import PUBLIC, Organization, Owner, Package, Release, StagedRelease
 
 IMPORTER = Origin(user_agent=import_history.USER_AGENT, operator=True)
 
@@ -123,6 +123,24 @@ def repair_requirements(
     params = audit_params.release(package, release) | {"repositories": changed}
     audit.record(tx, origin, "release.repair", params, now, package=package)
     return True
+
+
+def import_owner(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    who: str,
+    level: str | None,
+    now: datetime,
+    *,
+    replace: bool,
+) -> None:
+    """Add an owner without notifications. With `replace`, an organization gets a transfer."""
+    transfer = (
+        replace and repository == PUBLIC and isinstance(owners.resolve(tx, who), Organization)
+    )
+    owners.put(tx, origin, repository, name, who, level, transfer=transfer, now=now, tell=False)
 
 
 def remove_stand_in(

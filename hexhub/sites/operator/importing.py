@@ -15,6 +15,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.operations import upstreams
 from hexhub.domain.publishing import candidates, imports, releases, requirements
 from hexhub.domain.rules import upstream_names
@@ -81,6 +82,8 @@ def _publisher(call: Call, repository: str, package: str) -> Actor:
                 actor = Actor(user=user)
                 if permissions.is_owner(view, actor, repository, package, owners.MAINTAINER):
                     return actor
+        if repository == PUBLIC and (name := governing_organization(view, repository, package)):
+            return Actor(organization=name)
     return _user(call, call.query.get("user", ""))
 
 
@@ -298,22 +301,24 @@ async def import_docs(
 async def import_owner(
     call: Call, *, package: str, username: str, level: str | None, replace: bool
 ) -> object:
-    """Make `username` an owner of `package`, unless they are one. `replace` sets their level."""
+    """Make `username` an owner of `package`, unless they are one. `replace` sets their level.
+
+    With `replace`, naming an organization transfers a public package to it.
+    """
     repository = target_repository(call)
     with call.hub.store.view() as view:
         found = view.get(Owner, repository, package, username)
     if found and (found.level == level or not replace):
         return {"state": "there"}
     await call.hub.store.transact(
-        owners.put,
+        imports.import_owner,
         import_origin(call),
         repository,
         package,
         username,
         level,
-        transfer=False,
-        now=call.now,
-        tell=False,
+        call.now,
+        replace=replace,
     )
     return {"state": "imported"}
 
