@@ -44,6 +44,8 @@ class Identity(Record, kw_only=True):
     failure: RecheckFailure | None = None
     created_at: datetime
     signed_in_at: datetime
+    signed_in_issuer: str | None = None
+    """The issuer URL of the last sign-in. It differs from `issuer` after the provider has moved."""
 
 
 @schema.table("sso_sign_ups", key=("id",))
@@ -94,6 +96,8 @@ class UserGroups(Record, kw_only=True):
     groups: tuple[str, ...] = ()
     removed: dict[str, datetime] = msgspec.field(default_factory=dict)
     addresses: ReportedAddresses | None = None
+    issuer: str | None = None
+    """The provider that reported `groups`. None if a release before 0.6.0 wrote the row."""
     changed_at: datetime
 
 
@@ -219,6 +223,8 @@ class ScimMember(Record, kw_only=True):
 
     group: str
     user: str
+    issuer: str | None = None
+    """The provider whose directory reported it. None if a release before 0.6.0 wrote the row."""
 
 
 @schema.table("scim_accounts", key=("claim",), indexes={"user": ("username", "claim")})

@@ -256,6 +256,13 @@ async def move_issuer(site: Site) -> None:
     members = site.count(s.Membership, LARGE_ORG)
     assert issuer in await site.command("sso", "move")
     assert site.count(s.Membership, LARGE_ORG) == members
+    await site.node.restart(HEXHUB_OIDC_ISSUER=f"{issuer}/replaced")
+    await site.command("sso", "move", "--new-provider")
+    assert "Revoked:" in await site.command("sso", "prune", "--yes")
+    assert "No access" in await site.command("sso", "prune", "--dry-run")
+    # Later steps need the directory's groups, which a return to its provider applies again.
+    await site.command("sso", "move", "--from", issuer)
+    assert site.count(s.Membership, LARGE_ORG) == members
     await site.node.restart(HEXHUB_OIDC_ISSUER=issuer)
 
 

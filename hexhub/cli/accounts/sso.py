@@ -7,10 +7,15 @@ from typing import Any
 import click
 
 from hexhub.cli.diagnostics.checks_sso import GAPS
+from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
-from hexhub.cli.framework.node import Options, as_json, format_table, show
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.formats.control_characters import for_terminal
+
+PRUNE_TIMEOUT_S = 600.0
+AFTER_MOVE = "Ask them to sign in again: the provider may reject their earlier refresh tokens."
+AFTER_REPLACEMENT = "Their earlier groups apply until they link, or you run `hexhub sso prune`."
 
 
 @click.group("sso", cls=CommandGroup)
@@ -93,7 +98,48 @@ def move(options: Options, earlier: str | None, new_provider: bool, as_json: boo
     if urls := for_terminal(", ".join(value["from"])):
         result = "must link their accounts to" if new_provider else "now sign in at"
         text = f"The users of {urls} {result} {for_terminal(value['issuer'])}"
+        text += "\n" + with_hub(AFTER_REPLACEMENT if new_provider else AFTER_MOVE)
+    if names := ", ".join(value.get("administrators", ())):  # a node before 0.6.0 reports none
+        advice = with_hub("Map the new provider's group, or run `hexhub user admin NAME`.")
+        text += f"\nAdministrators who depend on the replaced provider's groups: {names}. {advice}"
     show(value, as_json, text)
+
+
+@sso.command("prune")
+@deleting.confirmation_options
+@as_json
+@click.pass_obj
+def prune(options: Options, consent: deleting.Consent, as_json: bool) -> None:
+    """Revoke access that an earlier provider granted.
+
+    Removes the groups of replaced providers. After an issuer URL has moved, also suspends the
+    accounts without a SCIM user until their next SSO sign-in.
+    """
+    value = options.request("POST", "/sso/prune", body={"dry_run": True}, timeout_s=PRUNE_TIMEOUT_S)
+    if value["users"] and not consent.dry_run:
+        if value["refusal"]:
+            raise Failed(with_hub(value["refusal"]))
+        if not consent.yes:
+            click.echo(_format_pruned(value), err=True)
+            deleting.confirm("Revoke this access?", abort=True)
+        value = options.request("POST", "/sso/prune", body={}, timeout_s=PRUNE_TIMEOUT_S)
+    show(value | {"dry_run": consent.dry_run}, as_json, _format_pruned(value))
+
+
+def _format_pruned(value: Any) -> str:
+    if not value["users"]:
+        return "No access depends on an earlier provider."
+    rows = [
+        (row["username"], " ".join(row["roles"]), "yes" if row["suspended"] else "")
+        for row in value["users"]
+    ]
+    lines = [
+        "Would revoke:" if value["dry_run"] else "Revoked:",
+        format_table(rows, ("USER", "ROLES", "SUSPENDED")),
+    ]
+    if value["refusal"]:
+        lines.append(with_hub(value["refusal"]))
+    return "\n".join(lines)
 
 
 @sso.command("status")

@@ -115,6 +115,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "signing-key rotate": ("--dry-run", "--to-file new-key.pem --yes"),
     "sso map": ("developers acme:write", "platform --admin"),
     "sso move": ("--from https://login.example.org", "--new-provider"),
+    "sso prune": ("--dry-run", "--yes"),
     "sso remove": ("developers acme:write",),
     "storage claim": ("--dry-run",),
     "storage migrate": ("--to s3",),

@@ -6,6 +6,9 @@ the union of both sources, except that a removal through SCIM also overrides OID
 `UserGroups` stores the last groups from each source, so a new mapping applies without a query to
 the provider. Losing a group leaves a `FormerMember` row for seven days. The user's keys work again
 if the group returns in that time.
+
+Groups belong to the provider that reported them, and count until the user links to its successor.
+`current_reports` selects them, and `derive_roles` turns them into roles.
 """
 
 from __future__ import annotations
@@ -13,6 +16,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import islice
+
+from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import (
@@ -27,10 +32,18 @@ from hexhub.domain.accounts.memberships import HUB, ROLES
 from hexhub.domain.core import audit, audit_params, scim_token, validation
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.core.budget import Budget
-from hexhub.domain.sso import removed_groups
+from hexhub.domain.sso import providers, removed_groups
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.control_characters import has_controls
-from hexhub.schema import FormerMember, GroupMapping, GroupRole, Organization, User, UserGroups
+from hexhub.schema import (
+    FormerMember,
+    GroupMapping,
+    GroupRole,
+    Identity,
+    Organization,
+    User,
+    UserGroups,
+)
 
 OIDC, SCIM = "oidc", "scim"
 """The sources of groups."""
@@ -112,7 +125,7 @@ def put(
     if before is None and tx.count(GroupMapping) >= MAPPINGS_MAX:
         raise Invalid({"group": f"exceeds the limit of {MAPPINGS_MAX} mappings"})
     tx.put(row)
-    _record(tx, origin, "group.map", row, now)
+    _audit(tx, origin, "group.map", row, now)
     return row
 
 
@@ -129,7 +142,7 @@ def remove(
         raise NotFound(f"the group {group} has no such mapping")
     for row in rows:
         tx.delete(row)
-        _record(tx, origin, "group.unmap", row, now)
+        _audit(tx, origin, "group.unmap", row, now)
     return rows
 
 
@@ -140,19 +153,58 @@ def apply(
     source: str,
     now: datetime,
     given_by: MappingsByGroup | None = None,
+    *,
+    issuer: str | None = None,
 ) -> list[str]:
     """Store a user's groups from one source, and update the user's roles.
 
-    `groups` includes every name and ID that a mapping may use. Returns the organizations without a
-    free seat.
+    `groups` includes every name and ID that a mapping may use. `issuer` defaults to that of the
+    user's identity. Returns the organizations without a free seat.
     """
     user = users.find(tx, username)
-    named = _effective_names(tx, user.username, groups, source)
-    _store_groups(tx, user.username, source, named, now)
-    if source == SCIM:
-        removed_groups.discard(tx, user.username, set(named), now)
+    record(tx, user.username, groups, source, issuer or _linked_issuer(tx, user.username), now)
     origin = scim_token.ORIGIN if source == SCIM else OPERATOR
     return sync_roles(tx, user.username, now, given_by, origin)
+
+
+def record(
+    tx: Transaction,
+    username: str,
+    groups: Iterable[str],
+    source: str,
+    issuer: str | None,
+    now: datetime,
+) -> None:
+    """Store a provider's report. Call `sync_roles` in the same transaction."""
+    named = _effective_names(tx, username, groups, source)
+    _store_groups(tx, username, source, named, issuer, now)
+    if source == SCIM:
+        removed_groups.discard(tx, username, set(named), now)
+
+
+def attribute(tx: Transaction, username: str, source: str, issuer: str) -> None:
+    """Name the provider of a report that a release before 0.6.0 stored."""
+    row = tx.get(UserGroups, username, source)
+    if row is not None and row.issuer is None:
+        tx.put(replace(row, issuer=issuer))
+
+
+def _linked_issuer(view: View, username: str) -> str | None:
+    identity = next(view.find(Identity, "user", username), None)
+    return identity.issuer if identity else None
+
+
+def _is_superseded(view: View, row: UserGroups) -> bool:
+    linked = _linked_issuer(view, row.username) if row.issuer else None
+    if linked is None or row.issuer is None or linked == row.issuer:
+        return False
+    return providers.succeeds(view, linked, row.issuer)
+
+
+def current_reports(view: View, username: str) -> dict[str, tuple[str, ...]]:
+    """Return the groups that count for a user, by source."""
+    rows = view.scan(UserGroups, username)
+    return {row.source: row.groups for row in rows if not _is_superseded(view, row)}
 
 
 def withdraw_claims(
@@ -167,22 +219,29 @@ def withdraw_claims(
         removed_groups.add(tx, username, sorted(removed), now)
     if claimed := tx.get(UserGroups, username, OIDC):
         kept = tuple(name for name in claimed.groups if name not in removed)
-        _store_groups(tx, username, OIDC, kept, now)
+        _store_groups(tx, username, OIDC, kept, claimed.issuer, now)
 
 
 def withdraw_all(tx: Transaction, username: str, now: datetime) -> None:
     """Remove every group of a deleted SCIM user. Its last ID token describes a former user."""
     withdraw_claims(tx, username, (), now, lasting=True)
-    _store_groups(tx, username, OIDC, (), now)
+    _store_groups(tx, username, OIDC, (), None, now)
     apply(tx, username, (), SCIM, now)
 
 
 def _store_groups(
-    tx: Transaction, username: str, source: str, groups: tuple[str, ...], now: datetime
+    tx: Transaction,
+    username: str,
+    source: str,
+    groups: tuple[str, ...],
+    issuer: str | None,
+    now: datetime,
 ) -> None:
     before = tx.get(UserGroups, username, source)
-    if groups != (before.groups if before else ()):
-        row = UserGroups(username=username, source=source, groups=groups, changed_at=now)
+    if groups != (before.groups if before else ()) or (before and before.issuer != issuer):
+        row = UserGroups(
+            username=username, source=source, groups=groups, issuer=issuer, changed_at=now
+        )
         tx.put(row) if groups else tx.delete(row)
 
 
@@ -213,15 +272,15 @@ def would_change(
     given_by: MappingsByGroup | None = None,
 ) -> bool:
     """Whether `apply` would change anything. Most calls can skip the write transaction."""
-    known = view.get(UserGroups, username, source)
-    if _effective_names(view, username, groups, source) != (known.groups if known else ()):
+    known = current_reports(view, username).get(source, ())
+    if _effective_names(view, username, groups, source) != known:
         return True
     return is_outdated(view, username, given_by)
 
 
 def is_outdated(view: View, username: str, given_by: MappingsByGroup | None = None) -> bool:
     """Whether a user's stored roles differ from those that the mappings now grant."""
-    wanted, existing = _desired_roles(view, username, given_by), _current_roles(view, username)
+    wanted, existing = derive_roles(view, username, given_by), _current_roles(view, username)
     return wanted != {row.organization: (row.role, row.groups) for row in existing.values()} or any(
         memberships.is_out_of_sync(view, row) for row in existing.values()
     )
@@ -229,13 +288,12 @@ def is_outdated(view: View, username: str, given_by: MappingsByGroup | None = No
 
 def groups_of_user(view: View, username: str) -> set[str]:
     """Return a user's last reported groups from all sources."""
-    return {group for row in view.scan(UserGroups, username) for group in row.groups}
+    return {group for groups in current_reports(view, username).values() for group in groups}
 
 
 def scim_groups(view: View, username: str) -> tuple[str, ...]:
     """Return a user's groups according to SCIM."""
-    row = view.get(UserGroups, username, SCIM)
-    return row.groups if row else ()
+    return current_reports(view, username).get(SCIM, ())
 
 
 def roles_for_groups(
@@ -262,8 +320,10 @@ def sync_roles(
     user = tx.get(User, username)
     if user is None:
         return []
+    for row in [row for row in tx.scan(UserGroups, username) if _is_superseded(tx, row)]:
+        tx.delete(row)  # an older member would count it
     wanted, existing, full = (
-        _desired_roles(tx, username, given_by),
+        derive_roles(tx, username, given_by),
         _current_roles(tx, username),
         [],
     )
@@ -323,10 +383,12 @@ def _mappable(group: str) -> bool:
     return 0 < size <= GROUP_SIZE_MAX and not has_controls(group)
 
 
-def _desired_roles(
-    view: View, username: str, given_by: MappingsByGroup | None
+def derive_roles(
+    view: View, username: str, given_by: MappingsByGroup | None, without: Collection[str] = ()
 ) -> dict[str, tuple[str, tuple[str, ...]]]:
-    groups = groups_of_user(view, username)
+    """Return the roles that a user's current groups grant. `without` previews losing sources."""
+    reports = current_reports(view, username)
+    groups = {group for source in reports.keys() - without for group in reports[source]}
     found = (
         roles_for_groups(mappings_by_group(view) if given_by is None else given_by, groups)
         if groups
@@ -402,6 +464,6 @@ def _sync_membership(
     return True
 
 
-def _record(tx: Transaction, origin: Origin, action: str, row: GroupMapping, now: datetime) -> None:
+def _audit(tx: Transaction, origin: Origin, action: str, row: GroupMapping, now: datetime) -> None:
     params = {"group": row.group, "right": format_role(row)}
     audit.record(tx, origin, action, params, now, organization=row.organization or None)

@@ -16,7 +16,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import sessions, users
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.sso import group_roles, managed_accounts, providers, rechecks
+from hexhub.domain.sso import group_roles, managed_accounts, providers, rechecks, removed_groups
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import Identity, PendingSignUp, ScimAccount, ScimUser, User
 
@@ -70,6 +70,10 @@ def link(
         tx.delete(former)
         if former.issuer not in providers.urls(tx, issuer):
             managed_accounts.forget_addresses(tx, former.username, now)
+            for source in (group_roles.OIDC, group_roles.SCIM):
+                group_roles.attribute(tx, former.username, source, former.issuer)
+        if providers.succeeds(tx, issuer, former.issuer):
+            removed_groups.clear(tx, former.username, now)
     row = Identity(
         id=id_of(issuer, subject),
         issuer=issuer,
@@ -168,7 +172,11 @@ def record_sign_in(
     if row is None:
         return False
     row = rechecks.reset(tx, row, now)
-    tx.put(msgspec.structs.replace(row, name=name, signed_in_at=now, refresh_token=refresh_token))
+    tx.put(
+        msgspec.structs.replace(
+            row, name=name, signed_in_at=now, signed_in_issuer=issuer, refresh_token=refresh_token
+        )
+    )
     return not users.find(tx, row.username).disabled
 
 

@@ -62,6 +62,12 @@ def replaced(view: View, issuer: str) -> list[str]:
     return [url for url, id in _load(view).items() if id == REPLACED and url != issuer]
 
 
+def succeeds(view: View, issuer: str, earlier: str) -> bool:
+    """Whether the provider at `earlier` was replaced, and the one at `issuer` was not."""
+    known = _load(view)
+    return known.get(earlier) == REPLACED and known.get(issuer) != REPLACED
+
+
 def unknown(view: View, issuers: Iterable[str]) -> list[str]:
     """Return the URLs that were never registered."""
     return sorted(set(issuers) - _load(view).keys())

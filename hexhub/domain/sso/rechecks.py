@@ -68,10 +68,21 @@ def _unchanged(view: View, checked: Identity) -> Identity | None:
 def replace_token(tx: Transaction, checked: Identity, root: bytes, token: bytes) -> None:
     """Store a rotated refresh token, which is encrypted with `root`."""
     row = _unchanged(tx, checked)
-    if row is not None and row.lapsed_at is None:
+    if row is None or row.lapsed_at is not None:
+        return
+    if not encryption.is_current(tx, root):
         # If the root secret was rotated during the request, the new token cannot be stored. The
         # previous one is spent, and its rejection would look like a deprovisioned user.
-        tx.put(replace(row, refresh_token=token if encryption.is_current(tx, root) else None))
+        tx.put(replace(row, refresh_token=None))
+    elif row.refresh_token == checked.refresh_token:  # else a reauthentication stored a newer one
+        tx.put(replace(row, refresh_token=token))
+
+
+def store_token(tx: Transaction, id: str, root: bytes, token: bytes) -> None:
+    """Store the token from an authorization code. A lapsed identity needs a complete sign-in."""
+    row = tx.get(Identity, id)
+    if row is not None and row.lapsed_at is None and encryption.is_current(tx, root):
+        tx.put(replace(row, refresh_token=token))
 
 
 def confirm(tx: Transaction, checked: Identity, now: datetime) -> bool:

@@ -43,6 +43,11 @@ def discard(tx: Transaction, username: str, groups: Collection[str], now: dateti
     _store(tx, username, {name: at for name, at in removed.items() if name not in groups}, now)
 
 
+def clear(tx: Transaction, username: str, now: datetime) -> None:
+    """Forget all removals, because they do not apply to another provider's claims."""
+    _store(tx, username, {}, now)
+
+
 def expire(tx: Transaction, username: str, now: datetime, *, keep: Collection[str] = ()) -> None:
     """Forget old removals. A refreshed token can repeat old claims forever: `keep` its groups."""
     removed = _load(tx, username).items()

@@ -29,6 +29,7 @@ from hexhub.schema import (
     ScimMember,
     ScimUser,
     User,
+    UserGroups,
     digest,
 )
 
@@ -97,10 +98,36 @@ def look_up(view: View, record: type[R], index: str, value: str) -> list[R]:
     return list(view.find(record, index, digest(value.casefold() if index == "name" else value)))
 
 
-def members(view: View, group: str, after: str, count: int) -> list[str]:
-    """Return up to `count` member IDs of a group, starting after `after`."""
+def members(view: View, issuer: str, group: str, after: str, count: int) -> dict[str, bool]:
+    """Return up to `count` member IDs after `after`, each with whether its membership counts."""
     rows = view.scan(ScimMember, group, after=(group, after) if after else None)
-    return [row.user for row in islice(rows, count)]
+    replaced = providers.replaced(view, issuer)
+    return {row.user: not replaced or _is_current(view, issuer, row) for row in islice(rows, count)}
+
+
+def _is_current(view: View, issuer: str, member: ScimMember) -> bool:
+    """A new directory often adopts the SCIM users of a replaced one, but not their memberships."""
+    if member.issuer == issuer:
+        return True
+    replaced = providers.replaced(view, issuer)
+    return (member.issuer or _only_match(view, issuer, member.user, replaced)) not in replaced
+
+
+def _only_match(view: View, issuer: str, id: str, earlier: Sequence[str]) -> str | None:
+    """Return the earlier URL under which a SCIM user has an account, unless `issuer` has one."""
+    row = view.get(ScimUser, id) if earlier else None
+    if row is None or account_of(view, issuer, row):
+        return None
+    return next((url for url in earlier if matches(view, [url], row)), None)
+
+
+def _attribute_memberships(tx: Transaction, issuer: str, id: str) -> None:
+    """Name the provider of memberships from before 0.6.0, while the user's match still shows it."""
+    others = providers.replaced(tx, issuer) + providers.undecided(tx, issuer)
+    if earlier := _only_match(tx, issuer, id, others):
+        for member in list(tx.find(ScimMember, "user", id)):
+            if member.issuer is None:
+                tx.put(msgspec.structs.replace(member, issuer=earlier))
 
 
 def existing_users(view: View, ids: Iterable[str]) -> list[str]:
@@ -123,6 +150,7 @@ def put_user(
     others += look_up(tx, ScimUser, "external", row.external_id) if row.external_id else []
     if any(other.id != row.id for other in others):
         raise StateConflict("another user has this userName or externalId")
+    _attribute_memberships(tx, issuer, row.id)
     row = msgspec.structs.replace(row, version=row.version + 1, updated_at=now)
     tx.put(row)
     if before is not None and before.external_id not in (None, row.external_id):
@@ -132,7 +160,7 @@ def put_user(
         providers.register(tx, issuer)
         found = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
     for account in found:
-        sync_account(tx, origin, account, row, now)
+        sync_account(tx, origin, issuer, account, row, now)
     return row
 
 
@@ -146,11 +174,11 @@ def delete_user(tx: Transaction, origin: Origin, issuer: str, id: str, now: date
 
 
 def sync_account(
-    tx: Transaction, origin: Origin, account: ScimAccount, row: ScimUser, now: datetime
+    tx: Transaction, origin: Origin, issuer: str, account: ScimAccount, row: ScimUser, now: datetime
 ) -> None:
     """Apply all that the directory has said about a user, whichever part has changed."""
     _set_active(tx, origin, account, row.is_active, now)
-    set_groups(tx, row.id, account.username, now)
+    set_groups(tx, issuer, row.id, account.username, now)
     managed_accounts.record_scim_address(tx, origin, account.username, address_of(row), now)
 
 
@@ -295,21 +323,29 @@ def has_outdated_address(view: View, issuer: str, row: ScimUser) -> bool:
 
 
 def set_groups(
-    tx: Transaction, user: str, username: str, now: datetime, changed: ScimGroup | None = None
+    tx: Transaction,
+    issuer: str,
+    user: str,
+    username: str,
+    now: datetime,
+    changed: ScimGroup | None = None,
 ) -> list[str]:
     """Apply the groups of a SCIM user to an account. Returns organizations without a free seat.
 
     `changed` is a group that is being renamed.
     """
-    return group_roles.apply(tx, username, group_names(tx, user, changed), group_roles.SCIM, now)
+    names = group_names(tx, issuer, user, changed)
+    return group_roles.apply(tx, username, names, group_roles.SCIM, now, issuer=issuer)
 
 
-def group_names(view: View, user: str, changed: ScimGroup | None = None) -> tuple[str, ...]:
+def group_names(
+    view: View, issuer: str, user: str, changed: ScimGroup | None = None
+) -> tuple[str, ...]:
     """Return the display name, external ID and ID of each group of a SCIM user."""
     names: list[str | None] = []
     for row in view.find(ScimMember, "user", user):
         group = changed if changed and changed.id == row.group else view.get(ScimGroup, row.group)
-        if group is not None:
+        if group is not None and _is_current(view, issuer, row):
             names += (group.display_name, group.external_id, group.id)
     return tuple(name.strip() for name in names if name is not None)
 
@@ -344,20 +380,23 @@ def _change_member(
     tx: Transaction, id: str, issuer: str, group: ScimGroup, change: MemberChange, now: datetime
 ) -> dict[str, list[str]]:
     user, member = tx.get(ScimUser, id), tx.get(ScimMember, group.id, id)
+    if member is not None and not _is_current(tx, issuer, member):
+        tx.delete(member)
+        member = None
     if user is None or (member is not None) == (change == "add"):
         return {}
     usernames = [account.username for account in _require_accounts(tx, issuer, user)]
     if member is None:
         if sum(1 for _ in tx.find(ScimMember, "user", id)) >= GROUPS_MAX:
             raise Invalid({"members": f"{id} is in {GROUPS_MAX} groups already"})
-        tx.put(ScimMember(group=group.id, user=id))
+        tx.put(ScimMember(group=group.id, user=id, issuer=issuer))
     elif change != "rename":
         tx.delete(member)
         for username in usernames:
-            remaining = group_names(tx, id)
+            remaining = group_names(tx, issuer, id)
             group_roles.withdraw_claims(tx, username, remaining, now, lasting=change == "remove")
     renamed = group if change == "rename" else None
-    return {username: set_groups(tx, id, username, now, renamed) for username in usernames}
+    return {username: set_groups(tx, issuer, id, username, now, renamed) for username in usernames}
 
 
 def delete_group(tx: Transaction, id: str) -> None:
@@ -387,8 +426,21 @@ def groups_of(
     identity = identities.find(view, issuer, subject)
     person = find_by_claim(view, issuer, claim, identity.username if identity else signed_in_as)
     if person is not None:
-        return group_names(view, person.id)
-    return group_roles.scim_groups(view, identity.username) if identity else ()
+        return group_names(view, issuer, person.id)
+    if identity is None or (claim and _unattributed_source(view, issuer, identity.username)):
+        return ()
+    return group_roles.scim_groups(view, identity.username)
+
+
+def _unattributed_source(view: View, issuer: str, username: str) -> str | None:
+    """For an account that no SCIM user matches: the replaced provider of its SCIM groups.
+
+    Releases before 0.6.0 recorded no provider, and retained the groups when a user linked again.
+    """
+    row = view.get(UserGroups, username, group_roles.SCIM)
+    if row is None or row.issuer is not None:
+        return None
+    return next(iter(providers.replaced(view, issuer)), None)
 
 
 def claims_at_sign_in(
@@ -422,6 +474,11 @@ def record_claim(tx: Transaction, issuer: str, claim: str, username: str, now: d
     if not claim:
         return
     before, person = _match(tx, issuer, claim), find_by_claim(tx, issuer, claim, username)
+    if person is not None:
+        _attribute_memberships(tx, issuer, person.id)
+    elif earlier := _unattributed_source(tx, issuer, username):
+        group_roles.attribute(tx, username, group_roles.SCIM, earlier)
+        group_roles.sync_roles(tx, username, now)
     wanted = before.claim if before else claim_of(issuer, claim)
     if before is not None and before.username == username:
         if before.unlinked:
@@ -439,7 +496,7 @@ def record_claim(tx: Transaction, issuer: str, claim: str, username: str, now: d
     tx.put(account)
     if person is None:
         return  # Earlier matches remain: a new claim must not take the account away from SCIM.
-    sync_account(tx, OPERATOR, account, person, now)
+    sync_account(tx, OPERATOR, issuer, account, person, now)
     for former in list(tx.find(ScimAccount, "user", username)):
         if former.claim != wanted and not former.unlinked:
             tx.delete(former)

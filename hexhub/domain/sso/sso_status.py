@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from cluster import View
-from hexhub.domain.core import encryption, scim_token
+from hexhub.domain.core import encryption
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
-from hexhub.domain.sso import group_roles, managed_accounts, providers, scim
+from hexhub.domain.sso import group_roles, managed_accounts, providers, scim, stale_access
 from hexhub.domain.sso.rechecks import awaits_takeover
 from hexhub.schema import Identity, ScimAccount, ScimUser, User, UserGroups
 
@@ -50,7 +50,7 @@ def status(
     found = (
         _unchecked(view, issuer, root, now) if rechecks else (),
         _unmatched(view, issuer),
-        (*_detached(view), *_overridden(view, issuer), *_possibly_deleted(view, issuer)),
+        (*_detached(view), *_overridden(view, issuer), *_stale(view, issuer)),
         _restricted(view, required_group),
         [Entry(url, "accounts belong to it") for url in providers.undecided(view, issuer)],
     )
@@ -121,19 +121,14 @@ def _overridden(view: View, issuer: str) -> Iterator[Entry]:
             yield Entry(name, "deprovisioned by SCIM, but resumed by an administrator")
 
 
-def _possibly_deleted(view: View, issuer: str) -> Iterator[Entry]:
-    """Before 0.5.0, deleting a SCIM user of an earlier issuer URL left no trace on the account."""
-    own = providers.urls(view, issuer)
-    if not own[1:] or scim_token.current(view) is None:
-        return
-    matched = {
-        each.username for row in view.scan(ScimUser) for each in scim.matches(view, own, row)
-    }
-    for row in view.scan(Identity):
-        if row.issuer in own[1:] and row.username not in matched and _is_active(view, row.username):
-            yield Entry(
-                row.username, "has no SCIM user, which may have been deleted before the move"
-            )
+def _stale(view: View, issuer: str) -> Iterator[Entry]:
+    for each in stale_access.find(view, issuer):
+        if each.unconfirmed:
+            reason = "has no SCIM user, which may have been deleted before the move"
+        else:
+            reason = "has the groups of a replaced provider"
+        if _is_active(view, each.username):
+            yield Entry(each.username, f"{reason} (see `sso prune`)")
 
 
 def _detached(view: View) -> Iterator[Entry]:

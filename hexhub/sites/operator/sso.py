@@ -6,16 +6,26 @@ from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.sso import group_roles, providers
+from hexhub.derived import table_scans
+from hexhub.domain.sso import group_roles, providers, stale_access
+from hexhub.domain.sso.stale_access import StaleAccess
 from hexhub.errors import StateConflict
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.oidc.sso import ProviderSettings
 from hexhub.schema import GroupMapping
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import sso_status
-from hexhub.tasks.sso_group_roles import apply_move, apply_removal, apply_to_all, register_issuers
+from hexhub.tasks.sso_group_roles import (
+    BATCH_SIZE,
+    NEXT,
+    apply_move,
+    apply_removal,
+    apply_to_all,
+    register_issuers,
+)
 
 routes = Routes(operator_pipeline)
 
@@ -45,12 +55,13 @@ async def status(call: Call) -> object:
 
 
 @routes.post("/sso/move", allow=WRITE)
-@Spec(returns="{issuer: str, from: [str]}")
+@Spec(returns="{issuer: str, from: [str], administrators: [str]}")
 async def move(call: Call, *, from_: str | None, new_provider: bool) -> object:
-    """State whether the configured issuer is an earlier issuer's provider under a new URL."""
-    store, settings = call.hub.store, call.hub.auth.sso.settings
-    if settings is None:
-        raise StateConflict("SSO is not configured: set HEXHUB_OIDC_ISSUER to the new URL first")
+    """State whether the configured issuer is an earlier issuer's provider under a new URL.
+
+    `administrators` have that role only through the groups of a replaced provider.
+    """
+    store, settings = call.hub.store, _require_provider(call)
     await register_issuers(store, settings.issuer)
     decided = await store.transact(
         providers.move,
@@ -61,7 +72,63 @@ async def move(call: Call, *, from_: str | None, new_provider: bool) -> object:
         same=not new_provider,
     )
     await apply_move(store, settings.issuer, settings.required_group, call.now)
-    return {"issuer": settings.issuer, "from": decided}
+    found = await table_scans.read_in_thread(store, stale_access.find, settings.issuer)
+    # Users can link before this command runs.
+    linked = [each for each in found if each.is_linked and not each.unconfirmed]
+    if not await _removes_last_administrator(call, linked):
+        await _revoke(call, linked)
+    administrators = [each.username for each in found if "admin" in each.roles]
+    return {"issuer": settings.issuer, "from": decided, "administrators": administrators}
+
+
+@routes.post("/sso/prune", allow=WRITE)
+@Spec(
+    returns="""{users: [{username: str, roles: [str], suspended: bool}], refusal: str|null,
+    dry_run: bool}""",
+    audit=True,
+)
+async def prune(call: Call, *, dry_run: bool) -> object:
+    """Remove the groups of replaced providers, and suspend users whom SCIM may have deleted.
+
+    In a preview, `refusal` is the reason why the request would fail.
+    """
+    issuer = _require_provider(call).issuer
+    found = await table_scans.read_in_thread(call.hub.store, stale_access.find, issuer)
+    is_refused = await _removes_last_administrator(call, found)
+    refusal = stale_access.LAST_ADMINISTRATOR if is_refused else None
+    if not dry_run:
+        if refusal:
+            raise StateConflict(refusal)
+        await _revoke(call, found)
+    users = [
+        {"username": each.username, "roles": each.roles, "suspended": each.unconfirmed is not None}
+        for each in found
+    ]
+    return {"users": users, "refusal": refusal, "dry_run": dry_run}
+
+
+def _require_provider(call: Call) -> ProviderSettings:
+    settings = call.hub.auth.sso.settings
+    if settings is None:
+        raise StateConflict("SSO is not configured: set HEXHUB_OIDC_ISSUER to the new URL first")
+    return settings
+
+
+async def _removes_last_administrator(call: Call, found: list[StaleAccess]) -> bool:
+    return await table_scans.read_in_thread(
+        call.hub.store, stale_access.removes_last_administrator, found
+    )
+
+
+async def _revoke(call: Call, found: list[StaleAccess]) -> None:
+    origin, provider, now = operator_origin(call), _require_provider(call).name, call.now
+    # The caller comes last, to be able to repeat an interrupted request.
+    found = sorted(found, key=lambda each: each.username == call.actor.name)
+    while found:
+        done = await call.hub.store.transact_in_thread(
+            stale_access.revoke, origin, found[:BATCH_SIZE], provider, now
+        )
+        found, now = found[done:], now + NEXT
 
 
 @routes.get("/sso/groups", allow=READ)

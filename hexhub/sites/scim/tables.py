@@ -91,12 +91,15 @@ class Tables(ScimStorage):
         return resources.group(row, None if bare else self._members(row.id))
 
     def _members(self, group: str) -> list[str]:
-        """The ids of a group's members."""
-        found: list[str] = []
+        """The IDs of a group's members, without those that only a replaced provider reported."""
+        return [id for id, is_current in self._stored_members(group).items() if is_current]
+
+    def _stored_members(self, group: str) -> dict[str, bool]:
+        found: dict[str, bool] = {}
         while True:
-            last = found[-1] if found else ""
-            some = self._do(self._read(scim.members, group, last, READ_BATCH))
-            found += some
+            last = next(reversed(found), "")
+            some = self._do(self._read(scim.members, self._asked.issuer, group, last, READ_BATCH))
+            found |= some
             if len(some) < READ_BATCH:
                 return found
 
@@ -207,7 +210,7 @@ class Tables(ScimStorage):
             return
         # Providers recreate groups that they lose track of, which must not lock out every user.
         group = self._do(self._read(scim.find_group, resource_id))
-        self._change_members(group, self._members(resource_id), "dissolve")
+        self._change_members(group, self._stored_members(resource_id), "dissolve")
         self._revoke(scim.delete_group, resource_id)
 
     def bare_group(self, id: str) -> Group:

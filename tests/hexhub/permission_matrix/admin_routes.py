@@ -183,6 +183,7 @@ WRITE = (
     "POST /sso/groups",
     "POST /sso/groups/remove",
     "POST /sso/move",
+    "POST /sso/prune",
     "POST /sso/scim-token",
     "POST /staged/{repository}/{name}/{version}/{act}",
     "POST /storage/claim",

@@ -31,6 +31,7 @@ from hexhub.sites.web.sign_in.sso_accounts import (
     link_provisioned_account,
     record_sign_in,
     require_provider,
+    store_refresh_token,
 )
 from hexhub.sites.web.sign_in.sso_cookie import PendingSignIn
 from hexhub.tasks import sso_group_roles, sso_rechecks
@@ -114,6 +115,7 @@ async def _handle_callback(call: Call) -> StreamResponse:
     except BadToken as error:
         message = f"{name} returned an invalid ID token: {error}."
         return _reject(call, pending, message, str(error), 401)
+    await store_refresh_token(call, result.person)  # also for a test or a refused sign-in
     return await _authorize(call, pending, result)
 
 
@@ -182,6 +184,8 @@ async def _reauthenticate(
         message = f"{name} did not ask you to reauthenticate. Use another method."
         cause = "the provider ignores prompt=login, or sends no auth_time"
         return _reject(call, pending, message, cause, 401, username=user.username)
+    if identity.lapsed_at is not None:
+        await record_sign_in(call, person, user.username)
     await call.hub.store.transact(sessions.confirm, session.id, call.now)
     return pages.redirect(pending.back)
 

@@ -9,7 +9,15 @@ from aiohttp.web import Response, StreamResponse
 from cluster import Transaction
 from hexhub.domain.accounts import sessions
 from hexhub.domain.core import encryption
-from hexhub.domain.sso import identities, managed_accounts, providers, removed_groups, scim
+from hexhub.domain.sso import (
+    group_roles,
+    identities,
+    managed_accounts,
+    providers,
+    rechecks,
+    removed_groups,
+    scim,
+)
 from hexhub.errors import Errors, Invalid, MemberTooOld, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -73,6 +81,16 @@ async def record_sign_in(call: Call, person: ProviderUser, username: str) -> boo
             hub.store, hub.auth.sso.failures, username, person.groups, call.now
         )
     return is_open
+
+
+async def store_refresh_token(call: Call, person: ProviderUser) -> None:
+    """Store a linked user's new token, because a provider may have revoked the previous one."""
+    hub = call.hub
+    with hub.store.view() as view:
+        identity = identities.find(view, person.issuer, person.subject)
+    if identity is not None and person.refresh_token:
+        token = sso_rechecks.encrypt_token(hub.store, hub.keys.root, person.refresh_token)
+        await hub.store.transact(rechecks.store_token, identity.id, hub.keys.root, token)
 
 
 async def link_provisioned_account(call: Call, person: ProviderUser) -> Identity | None:
@@ -224,16 +242,19 @@ async def link(call: Call) -> StreamResponse:
         return pages.redirect("/dashboard/sso")
     person = newcomer.person
     _require_current_secret(call)
+
+    def link_with_groups(tx: Transaction) -> None:
+        # A replaced provider's groups end here. The new ones apply in the same transaction,
+        # because even a brief loss of a role revokes keys.
+        issuer, username, now = person.issuer, user.username, call.now
+        identities.link(tx, call.origin, username, issuer, person.subject, _name(person), now)
+        if person.groups.names is not None:
+            group_roles.record(tx, username, person.groups.names, group_roles.OIDC, issuer, now)
+        scim.record_claim(tx, issuer, person.directory_id, username, now)
+        group_roles.sync_roles(tx, username, now)
+
     try:
-        await call.hub.store.transact(
-            identities.link,
-            call.origin,
-            user.username,
-            person.issuer,
-            person.subject,
-            _name(person),
-            call.now,
-        )
+        await call.hub.store.transact(link_with_groups)
     except Invalid as error:
         wrong = f"This account {error.errors['identity']}."
         cause = "the identity or account is already linked; use hexhub user unlink"

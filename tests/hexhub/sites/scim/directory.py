@@ -5,8 +5,12 @@ from __future__ import annotations
 import json
 from contextlib import asynccontextmanager
 
+from msgspec.structs import replace
+
+from hexhub.domain.accounts import users
 from hexhub.domain.core import scim_token
 from hexhub.domain.core.audit import OPERATOR
+from hexhub.schema import ScimMember, UserGroups
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.support import provider as providers
@@ -14,6 +18,7 @@ from tests.support import provider as providers
 USER = "urn:ietf:params:scim:schemas:core:2.0:User"
 GROUP = "urn:ietf:params:scim:schemas:core:2.0:Group"
 PATCH = "urn:ietf:params:scim:api:messages:2.0:PatchOp"
+PASSWORD = "a good long password"
 TOKEN = "a token of the directory"
 
 
@@ -61,17 +66,37 @@ class Directory:
         assert made.status == 201, made.body
         return made.value["id"]
 
-    async def sign_in(self, name, subject, **claims):
+    async def sign_in(self, name, subject, browser=None, query="", **claims):
         """Somebody signs in at the provider; the browser, and the page that it is led to."""
         self.acme.person = {
             "sub": subject,
             "preferred_username": name,
             "email": f"{name}@acme.example",
         } | claims
-        browser = Browser(self.hub)
-        page = await browser.get("/login/sso")
+        browser = browser or Browser(self.hub)
+        page = await browser.get(f"/login/sso{query}")
         back = self.acme.visit(page.location).removeprefix(self.hub.hub.url)
         return browser, await browser.get(back)
+
+    async def link(self, name, subject, **claims):
+        """Sign in with a new password, and link the account. Returns the last page."""
+        hub, browser = self.hub.hub, Browser(self.hub)
+        hashed = await hub.auth.passwords.hash(PASSWORD)
+        await hub.store.transact(users.set_password, OPERATOR, name, hashed, hub.now())
+        await browser.sign_in(name, PASSWORD)
+        _, page = await self.sign_in(name, subject, browser, **claims)
+        if page.status != 303:
+            return page
+        return await browser.send("/login/sso/link", "/login/sso/link")
+
+    async def drop_new_fields(self):
+        """Rewrite the rows as 0.5.0 does, which records no provider."""
+
+        def rewrite(tx):
+            for row in [*tx.scan(UserGroups), *tx.scan(ScimMember)]:
+                tx.put(replace(row, issuer=None))
+
+        await self.hub.hub.store.transact(rewrite)
 
 
 @asynccontextmanager

@@ -255,7 +255,11 @@ async def test_one_command_confirms_a_new_issuer(tmp_path, is_same):
         assert earlier in (await node("sso", "status")).out
         assert (await node("sso", "move", "--from", "https://typo.example")).code != 0
         output = await node("sso", "move", "--json", *["--new-provider"] * (not is_same))
-        assert json.loads(output.out) == {"issuer": moved.url, "from": [earlier]}
+        assert json.loads(output.out) == {
+            "issuer": moved.url,
+            "from": [earlier],
+            "administrators": [],
+        }
         await reconcile(scim)
         _, page = await scim.sign_in("vera", "1")
         assert (page.location == "/login/sso/account") != is_same
