@@ -86,7 +86,7 @@ class LockCheck:
         rules: ActiveRules,
         upstreams: NamedUpstreams,
         timings: Timings,
-        viewer: Viewer = viewers.OPERATOR,
+        viewer: Viewer = viewers.UNRESTRICTED,
     ) -> None:
         self._viewer = viewer
         self._timings = timings

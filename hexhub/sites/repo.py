@@ -76,7 +76,7 @@ async def _require_fetch(call: Call) -> None:
     if call.hub.anonymous.reads(archives.repository(call)):
         call.ignores_credential = True
         return
-    if archives.viewer(call).is_operator:
+    if archives.viewer(call).is_unrestricted:
         return
     actor = await _actor(call)
     mirrored = call.hub.mirror is not None and call.hub.anonymous.reads_mirror

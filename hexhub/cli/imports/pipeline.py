@@ -66,7 +66,6 @@ class Pipeline:
         names = await self._source.names()
         accounts = await self._target.accounts()
         self._usernames = set(accounts)
-        self._organizations = await self._target.owning_organizations()
         if self._dry_run:
             self._preview = Preview(await self._target.quota(), accounts.values())
         try:
@@ -216,6 +215,8 @@ class Pipeline:
             return None
         if owners is None:
             return None
+        if not owners.keys() <= self._usernames:
+            self._organizations = await self._target.owning_organizations()
         unknown = owners.keys() - self._usernames - self._organizations
         for username in unknown:
             label = f"owner {username} of {name}"

@@ -62,6 +62,7 @@ class Target:
     def __init__(self, options: Options, repository: str) -> None:
         self.options, self.repository = options, repository
         self._old_log: OldHubLog | None = None
+        self._organizations: frozenset[str] | None = None
         self._reading_log = asyncio.Lock()
 
     async def accounts(self) -> dict[str, str | None]:
@@ -72,7 +73,10 @@ class Target:
         """Return the organizations that can own a package here. Only public packages have one."""
         if self.repository != PUBLIC:
             return frozenset()
-        return frozenset(row["name"] for row in await self._request("GET", "/orgs"))
+        if self._organizations is None:
+            rows = await self._request("GET", "/orgs")
+            self._organizations = frozenset(row["name"] for row in rows)
+        return self._organizations
 
     async def quota(self) -> Quota | None:
         """Return the repository's quota, if it has one."""

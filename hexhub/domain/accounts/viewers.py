@@ -17,10 +17,10 @@ class Viewer:
 
     actor: Actor
     anonymous: AnonymousAccess
-    is_operator: bool = False
+    is_unrestricted: bool = False
 
 
-OPERATOR = Viewer(NOBODY, anonymous_access.CLOSED, is_operator=True)
+UNRESTRICTED = Viewer(NOBODY, anonymous_access.CLOSED, is_unrestricted=True)
 """Sees every package. For operator routes and background tasks."""
 
 
@@ -34,7 +34,7 @@ def may_see(view: View, viewer: Viewer, repository: str, package: str | None) ->
 
     The result must not depend on whether the package exists, or a refusal would reveal that.
     """
-    if viewer.is_operator:
+    if viewer.is_unrestricted:
         return True
     if viewer.actor.anonymous:
         return viewer.anonymous.reads(repository)

@@ -54,6 +54,11 @@ class Members:
         self.to_unbind: dict[Name, tuple[str, ...]] = defaultdict(tuple)
         rows = {row.name: row for row in view.scan(AppliedPart) if row.kind == KIND}
         accounts = _resolve_managed(view, list(rows.values()))
+        listed = {(where, who.lower()) for where, who in entries}
+        for name, row in rows.items():
+            if row.account and name not in listed:
+                # Even if that account was deleted, a prune must spare the address's next holder.
+                accounts[name] = name[0], row.account
         self.managed = set(accounts.values())
         for given, role in entries.items():
             title, entry = f"member {' '.join(given)}", (given[0], given[1].lower())
@@ -65,10 +70,9 @@ class Members:
             is_bound = entry in rows and rows[entry].account == member[1]
             if member != entry and not is_bound:
                 self.to_bind[member] += (entry[1],)
-        listed = {(where, who.lower()) for where, who in entries}
-        for entry, member in accounts.items():
-            if prune and member != entry and entry not in listed:
-                self.to_unbind[member] += (entry[1],)
+        for name, member in accounts.items():
+            if prune and member != name and name not in listed:
+                self.to_unbind[member] += (name[1],)
 
 
 def _resolve_managed(view: View, rows: list[AppliedPart]) -> dict[Name, Name]:

@@ -65,7 +65,7 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
     """Search packages, ordered by relevance."""
     hub, text = call.hub, given["query"][:200]
     lists = VisibleLists(call)
-    if len(text.split()) == 1 and "*" in text and ":" not in text:
+    if "*" in text and text.strip("*").replace("/", "_").isidentifier():
         query, text = Query.parse(f"name:{text}"), text.strip("*")
     else:
         query = Query.parse(text)

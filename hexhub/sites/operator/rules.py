@@ -89,7 +89,7 @@ async def identify_releases(call: Call, *, file: Query[str | None]) -> object:
     data, file = await projects_locks.receive(call), file or ""
     with call.hub.store.view() as view:
         organizations = [row.name for row in view.scan(Organization)]
-    lock = await projects_locks.identify(call.hub, viewers.OPERATOR, data, file, organizations)
+    lock = await projects_locks.identify(call.hub, viewers.UNRESTRICTED, data, file, organizations)
     return [
         {"repository": each.repository, "name": each.name, "version": each.version}
         for each in lock.releases

@@ -122,7 +122,7 @@ async def fetch(call: Call, *, submodules: bool | None, platforms: list[str] | N
         repository, name = source_content.parse_package(hub, text)
         with suppress(NotFound, RefusedByRule):  # prefetching the release reports these
             plan = await source_content.plan_release(
-                hub, viewers.OPERATOR, repository, name, version
+                hub, viewers.UNRESTRICTED, repository, name, version
             )
             results = await prefetch.fetch_plan(hub.sources, name, plan, platforms)
         if text != name:  # its NIFs may be private too

@@ -29,7 +29,7 @@ def repository(call: Call) -> str:
 def viewer(call: Call) -> Viewer:
     """The caller. In test mode, Hex's own suite fetches from organizations without credentials."""
     is_client_suite = call.hub.test_mode and call.route.pattern.startswith("/repo/")
-    return viewers.OPERATOR if is_client_suite else call.viewer
+    return viewers.UNRESTRICTED if is_client_suite else call.viewer
 
 
 def cache_scope(call: Call) -> str:

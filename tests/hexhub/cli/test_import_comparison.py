@@ -481,3 +481,26 @@ async def test_file_and_key_mistakes_are_named(shared, tmp_path):
     checked = await node("config", "check", HEXHUB_UPSTREAM_CA_FILE=str(empty))
     assert checked.code != 0
     assert "UPSTREAM_CA_FILE" in checked.out + checked.err
+
+
+@pytest.mark.parametrize("history", ["none", "imported without owners", "owner added on the hub"])
+async def test_an_organization_retains_its_public_package(scene, history):
+    organization, scene.repository = scene.repository, "hexpm"
+    name, owners = f"oak_{organization}", {"nora": "maintainer", organization: "full"}
+    scene.source.add(package(name), owners=owners)
+    if history != "none":
+        assert (await scene.hub("--no-owners"))[0] == 0
+    if history == "owner added on the hub":
+        await scene.mara.put(f"/api/packages/{name}/owners/olga", {})
+        code, report = await scene.hub()
+        assert code == 10
+        assert "hex.owner transfer" in report["differences"][f"owner {organization} of {name}"]
+        assert scene.rows(Owner, name, "olga")
+        return
+    assert (await scene.hub("--dry-run"))[0] == 0
+    assert not scene.rows(Owner, name, organization)
+    for version in ("1.1.0", "1.2.0"):  # olga is not a member
+        scene.source.add(package(name, version), owners=owners)
+        code, report = await scene.hub(user="olga")
+        assert (code, problems(report)) == (0, {})
+        assert {row.username: row.level for row in scene.rows(Owner, name)} == owners

@@ -20,6 +20,7 @@ from aiohttp import ClientSession
 
 from hexhub.local import control_socket
 from tests.hexhub.grants import DEVICE, MIX
+from tests.hexhub.hubs import TestHub
 from tests.hexhub.packages import docs, package
 from tests.ports import free_port
 from tests.support.issuer import issuing
@@ -76,6 +77,7 @@ class Answer:
     location: str
     cookies: str
     body: bytes
+    headers: str = field(repr=False)
 
 
 class Site:
@@ -111,7 +113,13 @@ class Site:
             if endless:
                 answer.close()
             cookies = "; ".join(f"{name}={each.value}" for name, each in answer.cookies.items())
-            return Answer(answer.status, answer.headers.get("Location", ""), cookies, body)
+            return Answer(
+                answer.status,
+                answer.headers.get("Location", ""),
+                cookies,
+                body,
+                str(answer.headers),
+            )
 
     def stay_on_node(self) -> None:
         """Send the next request to the same node as the last one."""
@@ -135,8 +143,10 @@ class Site:
 class World:
     """The hub with everything that the routes are about."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, hub: TestHub | None = None) -> None:
         self.site = site
+        self.hub = hub
+        """The hub, if it runs in this process."""
         self.callers: list[Caller] = []
         """Clients, by the `Authorization` that they send."""
         self.browsers: list[Caller] = []
@@ -280,9 +290,9 @@ class World:
             grants = list(scope.split())
             if secret is administering:
                 grants.append("organization")
-            token = await self._exchange(secret, scope)
+            token = await self.exchange(secret, scope)
             add(f"{owner}'s token for '{' '.join(grants)}'", token, owner, *grants, token=True)
-        ended = await self._exchange(whole, "api repositories")
+        ended = await self.exchange(whole, "api repositories")
         await self.site.ask(
             "POST", "/api/oauth/revoke", {}, value={"token": ended, "client_id": MIX}
         )
@@ -311,7 +321,7 @@ class World:
                 self.callers.append(
                     Caller(f"job of {name}", headers, grants=frozenset(grants), job=True)
                 )
-        headers = {"Authorization": f"Bearer {await self._exchange(secret, 'repositories')}"}
+        headers = {"Authorization": f"Bearer {await self.exchange(secret, 'repositories')}"}
         fetching = frozenset({"repository:acme"})
         self.callers.append(
             Caller("token of a job", headers, grants=fetching, job=True, token=True)
@@ -339,7 +349,7 @@ class World:
         headers = {"Authorization": f"Bearer {tokens['access_token']}"}
         self.callers.append(Caller("signed-in client", headers, "boss", grants=scopes, token=True))
 
-    async def _exchange(self, secret: str, scope: str) -> str:
+    async def exchange(self, secret: str, scope: str) -> str:
         asked = {
             "grant_type": "client_credentials",
             "client_id": MIX,

@@ -13,8 +13,10 @@ ADMINISTRATION = ("operator/", "web/admin/")
 TABLES = {"Package", "Release", "ExpiredRelease"}
 UNGUARDED = re.compile(
     r"hub\.(releases|lock_check)|search\.(packages|docs)|packages\.get_release"
-    r"|registry\.(package|sorted_releases)|(filtered|hosted)\.get|viewers\.OPERATOR"
+    r"|registry\.(package|sorted_releases)|(filtered|hosted)\.get|viewers\.UNRESTRICTED"
 )
+HARMLESS = re.compile(r"search\.packages\.(downloads|made)\b")
+"""The catalog's download counters and its cache, which return no packages."""
 EXCEPTIONS = {
     "api/pipeline.py known_package": "authorizes a write, and returns only the requested name",
     "api/releases.py _look_up_upstream": "keeps hosted names from being sent to the upstream",
@@ -24,7 +26,6 @@ EXCEPTIONS = {
     "shared/git_releases.py permitted": "reads on a thread, after packages.get",
     "shared/package_links.py _resolve": "rewrites the links of a page that all its readers share",
     "shared/projects_git.py verify": "reads expired releases too, after may_see",
-    "web/browse/sitemap.py sitemap": "caches its files in the catalog",
     "web/packages/cached_packages.py _hidden": "only removes names from a list",
 }
 
@@ -49,7 +50,7 @@ def test_no_site_reads_a_package_without_the_caller():
     for path in SITES.rglob("*.py"):
         name = path.relative_to(SITES).as_posix()
         if not name.startswith(LOOKUPS + ADMINISTRATION):
-            for statement in ast.parse(path.read_text()).body:
+            for statement in ast.parse(HARMLESS.sub("other", path.read_text())).body:
                 if any(map(is_unguarded, ast.walk(statement))):
                     found.add(f"{name} {getattr(statement, 'name', statement.lineno)}")
     assert found == set(EXCEPTIONS)

@@ -18,6 +18,7 @@ from hexhub.http.routes import Access, Handler
 from hexhub.schema import Session, User
 from hexhub.sites.web.common import (
     browser_sessions,
+    enrollment,
     flash,
     form_state,
     lockouts,
@@ -91,7 +92,7 @@ def _redirect_with_return(
     if sent:
         here = page_of(call)
     response = pages.redirect(f"{page}?return={quote(browser_sessions.local_path(here), safe='/')}")
-    if sent:
+    if sent and not call.route.pattern.startswith(enrollment.PAGE):  # retain the interrupted form
         form_state.save(call, response)
     return response
 

@@ -247,3 +247,19 @@ async def test_who_is_let_in(hub: TestHub, mara: Person) -> None:
     server = (await hub.nobody.get("/.well-known/oauth-authorization-server")).value
     assert server["token_endpoint"] == f"{hub.hub.url}/api/oauth/token"
     assert (await mara.get("/mcp")).status == 405
+
+
+async def test_mirror_mode_hides_hosted_public_packages(hub: TestHub, mara: Person) -> None:
+    release = "/api/packages/acorn/releases/1.0.0"
+    await mara.post(f"{release}/docs", data=docs_archive({"index.html": b"<p>hidden text</p>"}))
+    await mara.post(f"{release}/retire", {"reason": "security", "message": "hidden text"})
+    hub.hub.access_settings.anonymous_read = "mirror"
+    lock = mix_lock({"acorn": "1.0.0"}).decode()
+    for caller in (mara, hub.nobody):
+        async with assistant(caller) as client:
+            found = [
+                "hidden text" in await ask(client, "read_docs", package="acorn"),
+                "hidden text" in await ask(client, "check_lock", lock=lock),
+                "acorn" in await ask(client, "search_packages", query="aco*"),
+            ]
+        assert found == [caller is mara] * 3

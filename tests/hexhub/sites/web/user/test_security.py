@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import html
 import re
 
 import pyotp
@@ -10,7 +11,8 @@ import pytest
 from hexhub.formats import one_time_password
 from hexhub.schema import Mail, TwoFactor
 from tests.hexhub.browser import Browser, Page
-from tests.hexhub.grants import code, second_factor
+from tests.hexhub.cli.commands import RemoteNode
+from tests.hexhub.grants import MIX, code, second_factor
 from tests.hexhub.hubs import Person, TestHub
 
 PASSWORD = "a good password"
@@ -124,3 +126,57 @@ def test_the_address_in_the_code_is_one_that_authenticators_know() -> None:
     parsed = pyotp.parse_uri(address)
     assert isinstance(parsed, pyotp.TOTP)
     assert (parsed.secret, parsed.name, parsed.issuer) == (secret, "mara", "HexHub localhost")
+
+
+async def _enroll_and_return(hub: TestHub, browser: Browser, refused: Page) -> Page:
+    begun = await browser.send(refused.location, "/dashboard/security/begin")
+    if begun.location.startswith("/login/confirm"):
+        confirmed = await browser.send(begun.location, "/login/confirm", password=PASSWORD)
+        begun = await browser.send(confirmed.location, "/dashboard/security/begin")
+    page = await browser.send(begun.location, "/dashboard/security/confirm", code="000000")
+    done = await browser.submit(page, "/dashboard/security/confirm", code=code(hub, _secret(page)))
+    return await browser.open(html.unescape(re.findall(r'href="([^"]+)">I saved', done.text)[0]))
+
+
+@pytest.mark.parametrize("idle_s", [0, 7200])
+async def test_required_enrollment_returns_to_the_form(hub, browser, mara, idle_s):
+    hub.hub.access_settings.require_two_factor = True
+    await hub.organization("acme", mara)
+    await hub.user("olaf")
+    hub.clock.advance(idle_s)
+    url, action = "/orgs/acme?show=members&page=1", "/orgs/acme/members"
+    refused = await browser.send(url, action, who="olaf", role="admin")
+    page = await _enroll_and_return(hub, browser, refused)
+    assert (page.address, page.form(action).fields["who"]) == (url, "olaf")
+    assert (await mara.get("/api/orgs/acme/members/olaf")).status == 404
+    await browser.submit(page, action, role="admin")
+    assert (await mara.get("/api/orgs/acme/members/olaf")).status == 200
+
+
+async def test_approving_a_device_leads_through_required_enrollment(hub, browser):
+    hub.hub.access_settings.require_two_factor = True
+    request, action = {"client_id": MIX, "scope": "api:read"}, "/oauth/device/authorize"
+    device = (await hub.nobody.post("/api/oauth/device_authorization", request)).value
+    entered = await browser.send("/oauth/device", "/oauth/device", user_code=device["user_code"])
+    refused = await browser.send(entered.location, action, decision="approve")
+    page = await _enroll_and_return(hub, browser, refused)
+    assert page.address == entered.location
+    assert (await browser.submit(page, action, decision="approve")).status == 200
+
+
+async def test_enrollment_returns_only_to_this_hub(hub, browser):
+    hub.hub.access_settings.require_two_factor = True
+    refused = await browser.send("/dashboard", "/dashboard/profile", origin_page="//other.example")
+    assert refused.location == "/dashboard/security?return=/dashboard"
+    page = await browser.get("/dashboard/security?return=//other.example")
+    assert page.form("/dashboard/security/begin").fields["return"] == "/dashboard/security"
+
+
+async def test_administrators_see_who_has_not_enrolled(hub, mara):
+    root = await hub.user("root", password=PASSWORD, admin=True, permissions=("admin",))
+    await second_factor(hub, "mara")
+    browser = Browser(hub)
+    await browser.sign_in("root", PASSWORD)
+    listed = await RemoteNode(hub, hub.folder, root.authorization)("user", "list", "--without-2fa")
+    for text in (listed.out, (await browser.get("/admin/users?two_factor=off")).text):
+        assert ("root@" in text, "mara@" in text) == (True, False)

@@ -1,0 +1,143 @@
+"""Generates a request for each route of the router, from the tables in `routes`."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from aiohttp import ClientSession, DummyCookieJar
+
+from hexhub.http.routes import Route
+from hexhub.node import app
+from tests.hexhub.cli.commands import operated
+from tests.hexhub.permission_matrix import admin_routes, routes
+from tests.hexhub.permission_matrix.callers import Answer, Caller, Site, World
+from tests.hexhub.permission_matrix.routes import Ask
+
+VALUES = {
+    "version": "1.1.0",
+    "who": "boss",
+    "key": "spare",
+    "organization": "acme",
+    "repository": "acme",
+    "policy": "strict",
+    "range": "1.0.0..1.1.0",
+    "act": "retire",
+}
+LIMITS = "false"
+
+
+@dataclass(frozen=True)
+class Asked:
+    """A request of the matrix; `again`: the same route at its other address."""
+
+    method: str
+    pattern: str
+    site: str
+    expected: Ask
+    again: bool
+    url: str | None = None
+    """Replaces the generated path and query."""
+
+    def __str__(self) -> str:
+        return f"{self.method} {self.pattern}"
+
+    @property
+    def path(self) -> str:
+        """The address, with what is there for what stands in braces."""
+        private = "{repository}" in self.pattern or "{organization}" in self.pattern
+        name = "acme" if self.pattern.startswith("/orgs/") else "sec" if private else "pub"
+        values = VALUES | {"name": name} | self.expected.path
+        path = re.sub(r"\{(\w+)\*?\}", lambda found: values.get(found[1], "x"), self.pattern)
+        return self.url or path + self.expected.query
+
+
+def table_of(route: Route) -> tuple[str, str, Mapping[str, Ask]]:
+    """The part of the hub that answers a route, its name there, and what is expected there."""
+    module = route.handler.__module__
+    if route.allow.operator:
+        path = route.pattern.removeprefix("/api/admin")
+        return "admin", f"{route.method} {path}", admin_routes.ADMIN
+    if module.startswith("hexhub.sites.api"):
+        path = route.pattern.removeprefix("/api") or "/api"
+        return "api", f"{route.method} {path}", routes.API
+    if module.startswith(("hexhub.sites.repo", "hexhub.sites.git", "hexhub.sites.sources")):
+        path = re.sub("^/repo/", "/", route.pattern)
+        return "repository", f"{route.method} {path}", routes.REPOSITORY
+    if module.startswith("hexhub.sites.hexdocs"):
+        return "docs", f"{route.method} {route.pattern}", routes.DOCS
+    if module.startswith("hexhub.sites.web"):
+        return "pages", f"{route.method} {route.pattern}", routes.PAGES
+    return "operation", f"{route.method} {route.pattern}", routes.OPERATION
+
+
+def _shape(route: Route) -> str:
+    """The pattern, whatever its parameters are called."""
+    return re.sub(r"\{\w+\*?\}", "{}", route.pattern)
+
+
+def _asked() -> Iterator[Asked]:
+    """Every route with what is expected of it; KeyError for one of which nothing is."""
+    seen = set()
+    everything = app.router().routes
+    sites = defaultdict(set)
+    for route in everything:
+        sites[route.method, _shape(route)].add(table_of(route)[0])
+    for route in everything:
+        site, name, table = table_of(route)
+        again = (site, name) in seen
+        if again and len(sites[route.method, _shape(route)]) > 1:
+            continue  # at the root a page or the registry answers there
+        seen.add((site, name))
+        yield Asked(route.method, route.pattern, site, table[name], again)
+        if site == "api" and name in routes.API_AGAIN:
+            yield Asked(route.method, route.pattern, site, routes.API_AGAIN[name], again)
+
+
+def all_requests() -> list[Asked]:
+    """Pages last: wrong passwords are typed there, of which an address has few."""
+    return sorted(_asked(), key=lambda asked: asked.site == "pages")
+
+
+@asynccontextmanager
+async def in_process(folder: Path, **settings: str) -> AsyncIterator[World]:
+    async with (
+        operated(folder, rate_limits=LIMITS, **settings) as node,
+        ClientSession(cookie_jar=DummyCookieJar()) as session,
+    ):
+        world = World(Site(session, [node.hub.url], node.data_dir), node.hub)
+        await world.build()
+        yield world
+
+
+async def send_request(world: World, asked: Asked, caller: Caller) -> Answer:
+    expected = asked.expected
+    if asked.site == "pages" and asked.method == "POST":
+        return await world.site.send(asked.path, caller, expected.fields)
+    value = {} if asked.method != "GET" and expected.value is None else expected.value
+    if expected.data is not None:
+        value = None
+    return await world.site.ask(
+        asked.method, asked.path, caller.headers, data=expected.data, value=value
+    )
+
+
+def is_let_in(asked: Asked, answer: Answer, *, wanted: bool) -> bool:
+    """Whether an answer is that of somebody who may call this."""
+    if asked.site == "admin":
+        return answer.status not in (401, 403)
+    if answer.status in (302, 303):
+        return "/login" not in answer.location
+    if answer.status == 404 and not asked.expected.found:
+        return wanted  # there is nothing for anybody
+    if answer.status == 401 and asked.site == "pages":
+        return True  # a wrong password, in a form that anybody may send
+    return answer.status not in (401, 403, 404, 405)  # 405: the method is for nobody
+
+
+def with_input(asked, **changes):
+    return replace(asked, expected=replace(asked.expected, **changes))

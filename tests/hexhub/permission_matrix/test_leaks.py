@@ -1,0 +1,276 @@
+"""No route or MCP tool shows hidden content, to any kind of caller, in any read mode.
+
+Each read is first sent by an authorized caller, and must succeed. A change is the matrix's request,
+which must be refused for its caller and not for its content. A route that is not in the matrix, or
+a tool that is not in TOOL_CALLS, fails the test.
+"""
+
+import re
+from dataclasses import replace
+
+import pytest
+import pytest_asyncio
+
+from hexhub.domain.accounts.anonymous_access import BY_SETTING
+from hexhub.sites.mcp.tools import TOOLS
+from hexhub.sites.web.packages.package_tabs import TABS
+from tests.hexhub.packages import docs, package
+from tests.hexhub.permission_matrix import hidden_content
+from tests.hexhub.permission_matrix.callers import PASSWORD, Caller
+from tests.hexhub.permission_matrix.hidden_content import (
+    LOCK,
+    PLANTED,
+    VERSION,
+    markers_in,
+    may_know,
+)
+from tests.hexhub.permission_matrix.requests import (
+    all_requests,
+    in_process,
+    is_let_in,
+    send_request,
+    with_input,
+)
+from tests.support.source_registry import PEM, Registry
+
+pytestmark = [pytest.mark.release, pytest.mark.asyncio(loop_scope="module")]
+
+CLIENTS = (
+    "nobody",
+    "revoked key",
+    "revoked token",
+    "key of the disabled",
+    "feed link",
+    "key of keeper",
+    "key of reader",
+    "job of pub",
+)
+BROWSERS = ("nobody", "signed out", "stranger", "reader")
+HOSTED = ("pub", "acme/sec")
+TOOL_CALLS = {
+    "search_packages": [{"query": "quokka"}],
+    "package": [{"package": name} for name in (*HOSTED, "plug")],
+    "search_docs": [
+        {"query": "quokka"},
+        *({"query": "quokka", "package": name} for name in HOSTED),
+    ],
+    "read_docs": [{"package": name} for name in (*HOSTED, "plug")],
+    "explain": [{"package": name, "version": VERSION} for name in HOSTED],
+    "changes": [{"package": name, "from": "1.0.0", "to": VERSION} for name in HOSTED],
+    "check_lock": [{"lock": LOCK.decode()}],
+}
+VENDOR_FILE = f"tarballs/paid-{VERSION}.tar"
+RANGE = f"1.0.0..{VERSION}"
+SUBPAGES = [*(f"?show={tab}" for tab in TABS), "/files/lib/a.ex", "/raw/lib/a.ex", "/provenance"]
+URLS = {
+    "/packages/{name}/{rest*}": [
+        *(f"/packages/{name}/{VERSION}{page}" for name in HOSTED for page in SUBPAGES),
+        "/packages/plug/1.0.0?show=dependants",
+    ],
+    "/packages": ["/packages", "/packages?search=quokka", "/packages?search=depends:plug"],
+    "/api/packages": ["/api/packages", "/api/packages?search=quokka"],
+    "/search": ["/search?q=quokka"],
+    "/search.json": [
+        "/search.json?q=quokka",
+        "/search.json?q=zzmembernam",
+        "/search.json?q=zzhostednam",
+    ],
+    "/setup": ["/setup", "/setup?repository=acme"],
+    "/orgs/{name}": [
+        f"/orgs/acme?show={tab}" for tab in ("packages", "members", "keys", "policies", "audit")
+    ],
+    "/diff/{name}": [f"/diff/pub?from=1.0.0&to={VERSION}"],
+    "/preview/{name}/{version}/show/{path*}": [f"/preview/pub/{VERSION}/show/lib/a.ex"],
+    "/staged/{repository}/{name}/{version}": ["/staged/acme/sec/2.0.0"],
+    "/sources/-/platforms/{platform}/nifs/{name}/{version}": [
+        f"/sources/-/platforms/linux-x64/nifs/acme:sec/{VERSION}"
+    ],
+    "/api/admin/mirror/bytes": [f"/api/admin/mirror/bytes?upstream=vendor&path={VENDOR_FILE}"],
+    "/admin/kept/{name}": ["/admin/kept/plug"],
+}
+"""Replace the matrix's request, where a route has several views or needs other parameters."""
+UNAVAILABLE = {
+    # Static and mirrored files
+    *("/assets/{file}", "/help/{guide}", "/installs/{file*}", "/builds/{file*}"),
+    *("/repo/installs/{file*}", "/repo/builds/{file*}", "/sources/{location*}"),
+    "/sources/-/nifs/{name}/{version}/{file}",
+    "/sources/-/platforms/{platform}/tools/{tool}/{version}",
+    # Steps of a sign-in, redirects and the 404 page
+    *("/login/confirm/link", "/oauth/authorize", "/oauth/device/authorize", "/l/{code}"),
+    *("/dev/dashboard", "/dev/dashboard/{rest*}", "/{path*}"),
+    # Administration, whose pipelines refuse other callers before the handler runs
+    *("/admin/jobs/{id}", "/admin/jobs/{id}/live", "/api/admin/backups"),
+    *("/api/admin/jobs/{id}", "/api/admin/jobs/{id}/result", "/api/admin/sources/bytes"),
+}
+"""GET routes that have nothing to return on this hub. They are searched, but have no control."""
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def world(tmp_path_factory):
+    folder, upstream, vendor = (
+        tmp_path_factory.mktemp("leaks"),
+        Registry("hexpm"),
+        Registry("vendor"),
+    )
+    upstream.add(package("plug"), docs=docs())
+    for name in ("paid", "sec"):
+        vendor.add(package(name, VERSION, "zzmembervendor"), docs=docs("zzmembervendor"))
+    (folder / "upstream.pem").write_bytes(PEM)
+    with upstream.build().serve() as url, vendor.build().serve() as vendor_url:
+        settings = {f"upstream{part}_url": url for part in ("", "_repo", "_api", "_builds")}
+        async with in_process(
+            folder,
+            upstream_enabled="true",
+            dependency_check="upstream",
+            hook_hosts="127.0.0.1",
+            upstream_public_key_file=str(folder / "upstream.pem"),
+            readme_pictures="false",
+            **settings,
+        ) as world:
+            world.ids = await hidden_content.plant(world, vendor_url)
+            await world.boss("GET", f"/upstreams/vendor/{VENDOR_FILE}")
+            await world.boss("GET", "/tarballs/plug-1.0.0.tar")
+            world.outsiders = await other_outsiders(world)
+            yield world
+
+
+async def other_outsiders(world):
+    """The matrix has these kinds of credentials only for members."""
+    key = await world.key("stranger", "api", "repositories")
+    organization = await world.hub.key("other", "api", "repositories", organization=True)
+    credentials = {
+        "MCP key": await world.key("stranger", "mcp"),
+        "token": f"Bearer {await world.exchange(key, 'api repositories')}",
+        "password": world.hub.basic("stranger", PASSWORD).authorization,
+        "organization key": organization.authorization,
+    }
+    return [
+        Caller(f"outsider's {kind}", {"Authorization": value}, "stranger")
+        for kind, value in credentials.items()
+    ]
+
+
+@pytest.fixture(params=BY_SETTING)
+def mode(request, world):
+    world.hub.hub.access_settings.anonymous_read = request.param
+    world.hub.hub.topics.invalidate_all()
+    return request.param
+
+
+def named(callers, names):
+    by_name = {each.name: each for each in callers}
+    return [by_name[name] for name in names]
+
+
+def callers_of(world, asked):
+    clients, browsers = named(world.callers, CLIENTS), named(world.browsers, BROWSERS)
+    if asked.site == "pages":
+        return browsers
+    return [*clients, *world.outsiders, *(browsers if asked.site == "docs" else ())]
+
+
+def control_of(world, asked):
+    callers = world.browsers if asked.site == "pages" else world.callers
+    able = (each for each in callers if each.alive and each.person in ("boss", "operator"))
+    return next(filter(asked.expected.who, able), None)
+
+
+async def reads(world):
+    """Yield valid requests for the planted content."""
+    for asked in all_requests():
+        path = {
+            name: value.replace("1.0.0", VERSION) for name, value in asked.expected.path.items()
+        }
+        id = next(id for prefix, id in world.ids.items() if asked.pattern.startswith(prefix))
+        path = {"version": VERSION, "range": RANGE, "id": id} | path
+        asked = with_input(asked, path=path)
+        if asked.site == "admin":
+            name = {"users": "boss", "issuers": "ci", "upstreams": "vendor"}.get(
+                asked.pattern.split("/")[3], "sec"
+            )
+            path |= {"name": name, "package": "sec", "check": "live"}
+            asked = with_input(asked, path=path, query="?org=acme&repository=acme&package=sec")
+        if asked.again and asked.site == "api":
+            continue  # the same handler and pipeline, without /api
+        if asked.method == "GET":
+            for url in URLS.get(asked.pattern, [None]):
+                yield replace(asked, url=url)
+            if asked.site in ("repository", "docs") and re.search("/(repos|git)/", asked.pattern):
+                public = asked.path.replace("/acme/", "/hexpm/").replace("/sec", "/pub")
+                if "/policies/" not in public:
+                    yield replace(asked, url=public)
+        elif asked.method == "POST" and asked.pattern.startswith("/mcp"):
+            for tool in TOOLS:
+                for arguments in TOOL_CALLS[tool]:
+                    call = {
+                        "method": "tools/call",
+                        "params": {"name": tool, "arguments": arguments},
+                    }
+                    yield with_input(asked, value=asked.expected.value | call)
+        elif asked.pattern == "/api/check":
+            for format in ("text", "json", "sarif"):
+                yield with_input(asked, data=LOCK, query=f"?format={format}")
+        elif asked.pattern.endswith("/git-upload-pack"):
+            for remote in ("/git/hexpm/pub", "/git/acme/sec"):
+                refs = await world.boss("GET", f"{remote}/info/refs?service=git-upload-pack")
+                commit = re.findall(rb"([0-9a-f]{40}) HEAD", refs.body)[0]
+                fetch = with_input(asked, data=b"0032want %b\n00000009done\n" % commit)
+                yield replace(fetch, url=f"{remote}/git-upload-pack")
+
+
+async def read(world, asked, caller):
+    """Follow redirects within the hub. Returns the last response, and the markers in all."""
+    response, found, hub_url = await send_request(world, asked, caller), set(), world.hub.hub.url
+    while True:
+        found |= markers_in(response.body + response.headers.encode())
+        target = response.location.removeprefix(hub_url)
+        if not target.startswith("/") or target.startswith("/login"):
+            return response, found
+        response = await world.site.ask("GET", target, caller.headers)
+
+
+def succeeded(response):
+    return response.status < 300 and b'"isError":true' not in response.body
+
+
+async def test_reads_show_only_what_the_caller_may_know(world, mode):
+    problems, shown = [], set()
+    async for asked in reads(world):
+        title = f"{asked} {asked.path} {asked.expected.value or ''}"
+        # The control comes first, so that a response that it leaves in a cache is found.
+        if control := control_of(world, asked):
+            response, found = await read(world, asked, control)
+            shown |= found
+            if succeeded(response) == (asked.pattern in UNAVAILABLE):
+                problems.append(f"{title}: the control got {response.status} {response.body[:90]}")
+        for caller in callers_of(world, asked):
+            _, found = await read(world, asked, caller)
+            if leaked := [each for each in found if not may_know(caller, mode, each)]:
+                problems.append(f"{title}: {caller.name} saw {leaked}")
+    assert not problems, "\n".join(problems)
+    assert shown == PLANTED - {hidden_content.WEBHOOK_PATH}
+
+
+async def test_refused_changes_show_nothing(world, mode):
+    problems = []
+    for asked in all_requests():
+        if asked.method == "GET" or asked.again:
+            continue
+        for caller in callers_of(world, asked):
+            if caller in world.outsiders or asked.expected.who(caller):
+                continue
+            response, found = await read(world, asked, caller)
+            leaked = [each for each in found if not may_know(caller, mode, each)]
+            if leaked or is_let_in(asked, response, wanted=False):
+                problems.append(f"{asked}: {caller.name} got {response.status} {leaked}")
+    assert not problems, "\n".join(problems)
+
+
+async def test_another_organizations_project_shows_no_private_package(world):
+    (stranger,), project = named(world.callers, ["key of stranger"]), "/api/orgs/other/projects/app"
+    ask, headers = world.site.ask, stranger.headers
+    upload = await ask("PUT", f"{project}/lock", headers, data=LOCK)
+    views = [await ask("GET", project + view, headers) for view in ("", "/sbom")]
+    assert all(map(succeeded, views))
+    found = markers_in(b" ".join(each.body for each in (upload, *views)))
+    assert found == {"zzhostedadvisory", "zzhostedretirement"}
