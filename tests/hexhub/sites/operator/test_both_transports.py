@@ -89,3 +89,6 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
         "permissions": [{"domain": "api", "resource": None}],
     }
     assert (await root.post("/api/admin/keys", key | released)).status == 201
+    # Earlier CLIs send `user` with every import request.
+    owner = {"package": "missing", "username": "mara"}
+    assert (await root.post("/api/admin/import/owner?user=mara", owner)).status == 404
