@@ -207,7 +207,7 @@ async def suspend_overdue(store: Store, provider: Provider, now: datetime) -> No
 
 
 async def run_once(store: Store, provider: Provider, root: bytes, now: datetime) -> None:
-    """Recheck due users and suspend overdue ones. Leader only: refresh tokens are single-use."""
+    """Recheck due users and suspend overdue ones. One voter only: tokens are single-use."""
     with store.view() as view:
         if not encryption.is_current(view, root):
             return  # Until the restart, no token can be stored and no user can sign in again.
@@ -218,7 +218,7 @@ async def run_once(store: Store, provider: Provider, root: bytes, now: datetime)
 
 
 def task(store: Store, provider: Provider, root: bytes, now: Callable[[], datetime]) -> Task:
-    """Return the leader's task that rechecks users with the SSO provider every minute."""
+    """Return the task that rechecks users with the SSO provider every minute."""
     return Task(
         "sso_rechecks", lambda: run_once(store, provider, root, now()), EVERY_S, leader_only=True
     )

@@ -80,7 +80,7 @@ def _obstacle(view: View, row: Identity, issuer: str, root: bytes, now: datetime
     if encryption.decrypt(root, REFRESH_TOKEN, row.refresh_token) is None:
         return "the refresh token is encrypted with another root secret"
     if awaits_takeover(view, row, now):
-        return "this hub was restored or recovered: waiting up to a day for `hexhub takeover`"
+        return "this hub is restored, recovered or stale: waiting up to a day for `hexhub takeover`"
     return row.failure.cause if row.failure else None
 
 

@@ -29,11 +29,6 @@ if TYPE_CHECKING:
     from cluster import View
 
 
-def may_see(view: View, call: Call, repository: str) -> bool:
-    """Whether the caller may see a repository."""
-    return viewers.may_see(view, call.viewer, repository, None)
-
-
 def releases_of(hub: Hub, view: View, package: Package) -> ReleaseList:
     """Return the releases of a package that a lookup has returned. Raises NotLoaded."""
     return hub.releases.get_in_slice(view, package.repository, package.name)

@@ -18,6 +18,8 @@ from hexhub.sites.web.guides.manual import Page, SnippetBlock
 TRANSPARENT_MIRROR = frozenset({"mirror", "mirror-rebar3", "mirror-docker"})
 """Snippets that fetch from the root URL, to which clients send no key."""
 MIRROR = TRANSPARENT_MIRROR | {"mirror-builds"}
+PRIVATE_ONLY = frozenset({"mix-repository", "organization-dependency", "organization-key"})
+"""Snippets that have no variant for the public repository."""
 NO_UPSTREAM = "This hub has no upstream, so it serves only the packages that were published here."
 NOT_NEEDED = "Public packages on this hub need no API key, so you can skip this step."
 KEY_REQUIRED = (
@@ -53,8 +55,7 @@ def fill(call: Call, page: Page, *, allow_public: bool) -> FilledPage:
     def repository(block: SnippetBlock) -> str:
         if block.repository == PUBLIC:
             return PUBLIC
-        # These snippets have no variant for the public repository.
-        return organization if block.name.startswith("organization-") else selected
+        return organization if block.name in PRIVATE_ONLY else selected
 
     @cache
     def target(name: str) -> snippets.Target:

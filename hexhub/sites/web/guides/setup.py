@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.accounts import viewers
 from hexhub.domain.auth import keys
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats import key_presets
@@ -129,7 +130,7 @@ def selected_repository(call: Call) -> str | None:
     if not wanted:
         return default_organization(call)
     with call.hub.store.view() as view:
-        if wanted != PUBLIC and not visibility.may_see(view, call, wanted):
+        if wanted != PUBLIC and not viewers.may_see(view, call.viewer, wanted, None):
             raise NotFound
     return wanted
 

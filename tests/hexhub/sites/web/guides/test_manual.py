@@ -118,7 +118,8 @@ async def test_snippets_show_each_reader_only_their_own_organization(hub):
     assert "--organization" not in commands(await member.get(f"{path}?repository=hexpm"))
     public = commands(await member.get("/help/manual/clients?repository=hexpm"))
     assert 'organization: "zeta"' in public
-    assert re.findall(r'name => <<"(\w+)', public) == ["hexpm"]
+    assert re.findall(r'name => <<"(\w+)', public) == []
+    assert re.findall(r"hex.repo add (\w+)", public) == ["zeta"]
 
     private = await member.get("/help/private?repository=hexpm")
     assert "mix hex.repo add zeta" in commands(private)
