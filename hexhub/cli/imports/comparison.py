@@ -151,6 +151,11 @@ def compare_owners(expected: Expected, hub: HubPackage) -> Iterator[Difference]:
         if actual == level or stands_in:
             continue
         text = f"is {actual} on the hub instead of {level}" if actual else "missing on the hub"
+        if name in expected.organizations and level != "full":
+            # An organization is always a full owner, so the source names a user.
+            text = f"is a {level} in the source, but an organization on the hub"
+            yield Difference("owner", name, text, False)
+            continue
         if name in expected.organizations and not _may_transfer(expected, hub):
             advice = f"to replace the current owners, run `mix hex.owner transfer {expected.name} {name}`"
             yield Difference("owner", name, f"{text}; {advice}", False)

@@ -504,3 +504,13 @@ async def test_an_organization_retains_its_public_package(scene, history):
         code, report = await scene.hub(user="olga")
         assert (code, problems(report)) == (0, {})
         assert {row.username: row.level for row in scene.rows(Owner, name)} == owners
+
+
+async def test_an_organization_does_not_replace_a_maintainer_of_the_same_name(scene):
+    organization, scene.repository = scene.repository, "hexpm"
+    name = f"elm_{organization}"
+    scene.source.add(package(name), owners={"nora": "full", organization: "maintainer"})
+    code, report = await scene.hub()
+    assert {row.username: row.level for row in scene.rows(Owner, name)} == {"nora": "full"}
+    assert code == 10
+    assert f"owner {organization} of {name}" in report["differences"]
