@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import suspension
+from hexhub.domain.accounts import suspension, users
 from hexhub.domain.core import scim_token
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.core.suspension_state import PROVIDER
@@ -23,7 +23,8 @@ from hexhub.domain.sso import (
     removed_groups,
     scim,
 )
-from hexhub.schema import Identity, ScimAccount, ScimGroup, ScimUser
+from hexhub.errors import StateConflict
+from hexhub.schema import Identity, ScimAccount, ScimGroup, ScimUser, User
 
 
 class Step(NamedTuple):
@@ -73,7 +74,7 @@ def apply(tx: Transaction, steps: Sequence[Step], required_group: str | None, no
         account = tx.get(ScimAccount, claim) if claim else None
         row = tx.get(ScimUser, scim_id) if scim_id else None
         if claim is None and scim_id is not None:
-            scim.set_groups(tx, issuer, scim_id, username, now)
+            _remove_inherited_groups(tx, issuer, scim_id, username, now)
         elif claim is None:
             managed_accounts.forget_addresses(tx, username, now)
             removed_groups.clear(tx, username, now)
@@ -92,6 +93,20 @@ def apply(tx: Transaction, steps: Sequence[Step], required_group: str | None, no
             if required_group in missing - dissolved:
                 suspension.add(tx, origin, username, PROVIDER, now)
     return done
+
+
+def _remove_inherited_groups(
+    tx: Transaction, issuer: str, scim_id: str, username: str, now: datetime
+) -> None:
+    """Raises StateConflict for the last administrator."""
+    if (user := tx.get(User, username)) is None:
+        return
+    scim.set_groups(tx, issuer, scim_id, username, now)
+    if user.admin and not user.disabled and not users.has_administrator(tx):
+        raise StateConflict(
+            f"The move is incomplete: {username}, the last administrator, depends on the replaced "
+            "provider's groups. Run `hexhub user admin NAME`, and then repeat this command."
+        )
 
 
 def _is_group(view: View, name: str) -> bool:

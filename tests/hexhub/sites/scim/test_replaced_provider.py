@@ -96,3 +96,16 @@ async def test_the_move_ends_the_groups_of_a_user_who_has_already_linked(undecid
     assert (await undecided.command("sso", "move", "--new-provider")).code == 0
     assert row(undecided, UserGroups, "vera", "scim") is None
     assert (await undecided.sign_in("vera", subject, groups=[]))[1].status == 403
+
+
+async def test_the_move_retains_a_last_administrator_who_has_already_linked(undecided):
+    sso = undecided.hub.hub.auth.sso
+    sso.settings = replace(sso.settings, required_group=None)
+    await undecided.link("vera", "1", groups=[])
+    refused = await undecided.command("sso", "move", "--new-provider")
+    assert row(undecided, User, "vera").admin
+    assert "vera, the last administrator" in refused.err
+    assert (await undecided.command("user", "admin", "vera")).code == 0
+    assert (await undecided.command("sso", "move", "--new-provider")).code == 0
+    assert row(undecided, UserGroups, "vera", "scim") is None
+    assert row(undecided, User, "vera").admin
