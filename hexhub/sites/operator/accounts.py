@@ -206,6 +206,8 @@ async def create_key(
     expires_s: int | None,
 ) -> object:
     """Create a key; only this response contains its secret."""
+    if permissions is None and "permissions" in call.body:
+        raise Invalid({"permissions": "must be a list; omit the field to create an api key"})
     hub = call.hub
     with hub.store.view() as view:
         owner = _owner(view, user, org)

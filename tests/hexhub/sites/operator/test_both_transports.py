@@ -74,6 +74,7 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
     await hub.organization("acme", await hub.user("mara"))
     typo, key = {"domain": "api", "resourse": "read"}, {"name": "new", "user": "mara"}
     for path, body, status, named in (
+        ("/admin/keys", key | {"permissions": None}, 422, "permissions"),
         ("/admin/users/mara/admin", {"admin": None}, 422, "admin"),
         ("/admin/keys", key | {"permissions": [typo]}, 422, "unknown field 'resourse'"),
         ("/admin/keys/test/permissions", {"user": "mara", "permission": typo}, 422, "resourse"),
