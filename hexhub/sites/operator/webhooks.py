@@ -5,6 +5,7 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.webhooks import webhooks as domain_webhooks
+from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Hook
@@ -51,6 +52,8 @@ async def index(call: Call) -> StreamResponse:
 )
 async def add(call: Call) -> object:
     """Create a webhook. Only this response contains its secret."""
+    if call.query.get("org") == "":
+        raise BadRequest("org is empty. Name an organization, or omit org for a hub-wide webhook.")
     return await webhooks.add_from_body(call, operator_origin(call), _organization(call))
 
 

@@ -81,6 +81,7 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
         ("/keys", {"name": "new", "permissions": [typo]}, 422, "resourse"),
         ("/admin/keys?expires_s=60", key, 400, "JSON body"),
         ("/admin/hooks?organization=acme", {"url": "http://127.0.0.1/hook"}, 400, "accepts: org"),
+        ("/admin/hooks?org=", {"url": "http://127.0.0.1/hook"}, 400, "org is empty"),
     ):
         response = await root.post(f"/api{path}", body)
         assert (response.status, named in response.body.decode()) == (status, True), response
