@@ -65,7 +65,7 @@ def table_of(route: Route) -> tuple[str, str, Mapping[str, Ask]]:
     if module.startswith("hexhub.sites.api"):
         path = route.pattern.removeprefix("/api") or "/api"
         return "api", f"{route.method} {path}", routes.API
-    if module.startswith(("hexhub.sites.repo", "hexhub.sites.git", "hexhub.sites.sources")):
+    if module.removeprefix("hexhub.sites.").startswith(("repo", "git", "sources", "client_setup")):
         path = re.sub("^/repo/", "/", route.pattern)
         return "repository", f"{route.method} {path}", routes.REPOSITORY
     if module.startswith("hexhub.sites.hexdocs"):

@@ -102,6 +102,12 @@ def account_of_any_kind(caller: Caller) -> bool:
     return caller.alive and not caller.nobody
 
 
+def gets_a_profile(caller: Caller) -> bool:
+    """An anonymous caller, or a credential that can download public packages."""
+    is_limited = bool(caller.grants) and set(caller.grants) <= {"mcp", "admin:read"}
+    return caller.alive and not caller.password and not is_limited
+
+
 def tests_a_key(caller: Caller) -> bool:
     return account(caller) and not caller.password
 
@@ -439,7 +445,7 @@ REPOSITORY = (
         "GET /sources/-/gitconfig": ask(everybody),
         "PUT /sources/-/gitconfig": ask(everybody, data=b"%{}"),
         "GET /hexhub-setup": ask(everybody),
-        "GET /setup/profile": ask(anyone),
+        "GET /setup/profile": ask(gets_a_profile),
         "GET /sources/-/install.exs": ask(everybody),
         "GET /sources/-/nifs/{name}/{version}/{file}": ask(everybody, found=False),
         "GET /sources/-/platforms/{platform}/nifs/{name}/{version}": ask(
@@ -698,6 +704,7 @@ ADMINISTRATION = {
     "POST /packages/{repository}/{name}/remove": ask(OPERATOR),
     "GET /secrets": ask(OPERATOR),
     "POST /secrets/scan": ask(OPERATOR),
+    "GET /cluster": ask(OPERATOR),
     "GET /storage": ask(OPERATOR),
     "POST /storage/test": ask(OPERATOR),
     "POST /storage/count": ask(OPERATOR),
