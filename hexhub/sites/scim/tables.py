@@ -26,7 +26,8 @@ from scim2_server.storage import ScimStorage, SearchPage
 from cluster import Transaction, View
 from hexhub.domain.sso import scim
 from hexhub.domain.sso.scim import Outdated
-from hexhub.errors import Invalid, NotFound, StateConflict
+from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
+from hexhub.formats.strictness import REQUIRED_GROUP
 from hexhub.schema import ScimGroup, ScimUser
 from hexhub.sites.scim import resources
 from hexhub.sites.scim.resources import Group, User
@@ -220,8 +221,22 @@ class Tables(ScimStorage):
     def change_members(self, group: str, add: Collection[str], remove: Collection[str]) -> None:
         """Add and remove group members."""
         row = self._do(self._read(scim.find_group, group))
+        if remove:
+            self._do(self._require_undisputed(row))
         self._change_members(row, add if remove else self._existing(add), "add")
         self._change_members(row, remove, "remove")
+
+    async def _require_undisputed(self, group: ScimGroup) -> None:
+        """Raise Unavailable if a voter would suspend removed members, but this node cannot."""
+        settings = self._asked.hub.settings
+        if not settings.is_group_disputed:
+            return
+        required = {row.values[REQUIRED_GROUP].text for row in settings.published().voter_rows}
+        if required & {group.display_name, group.external_id, group.id}:
+            raise Unavailable(
+                f"this node cannot remove members of that group. It lacks {REQUIRED_GROUP}, and "
+                "the voters' values differ: set it on this node"
+            )
 
     def _change_members(
         self, group: ScimGroup, ids: Collection[str], change: scim.MemberChange
