@@ -7,6 +7,8 @@ from dataclasses import replace
 
 from hexhub.derived import assignment
 from hexhub.domain.operations import copied_hubs
+from hexhub.domain.operations.member_settings import derive_effective
+from hexhub.formats.strictness import REQUIRED_GROUP
 from hexhub.hub import Hub
 from hexhub.schema import LocalValue
 from hexhub.task_runner import Task
@@ -51,7 +53,16 @@ def assign_rechecks(hub: Hub, task: Task) -> Task:
         return is_public_client or has_secret(values)
 
     def is_assigned() -> bool:
-        return not hub.state.is_checking_staleness and _is_assigned(hub, is_configured)
+        published = hub.settings.published()
+        configured = {row.member: is_configured(row.values) for row in published.voter_rows}
+        # A voter without the required group would confirm the users who have left it.
+        with_group = {
+            name: has_settings and bool(derive_effective(published, name)[REQUIRED_GROUP].text)
+            for name, has_settings in configured.items()
+        }
+        if any(with_group.values()):
+            configured = with_group
+        return not hub.state.is_checking_staleness and assignment.is_assigned(hub.node, configured)
 
     async def step() -> None:
         is_stale = hub.state.started_stale
