@@ -68,6 +68,7 @@ class Fence:
         """Whether the token became unknown while this process ran, and not by a takeover."""
         self._was_current = False
         self._started_at = clock.monotonic()
+        self._start_time = clock.now()
         self._was_checked = False
         self._token_at_start: Token | None = None
         self._stored: Token | None = None
@@ -119,7 +120,9 @@ class Fence:
             return True
         self._stored = token if token and token.cluster == self.cluster else None
         if not self._was_checked:
-            self._token_at_start = self._stored
+            # An overdue first check may find a token that a clone stored while this hub ran.
+            is_later = token and token.stored_at and token.stored_at > self._start_time
+            self._token_at_start = None if self.is_checked and is_later else self._stored
             self.finish_first_check()
         if token and token.cluster == self.cluster and not self.read_ledger().includes(token):
             await self._node.store.barrier()  # this member may only be lagging

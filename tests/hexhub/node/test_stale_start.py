@@ -89,3 +89,15 @@ async def test_a_location_that_does_not_respond_only_delays_the_work(start):
     async with start("production") as production:
         production.hub.clock.advance(production.hub.timings.probation_s)
         assert running_tasks(production.hub) == OUTBOUND
+
+
+async def test_a_clone_does_not_silence_a_hub_whose_location_was_unavailable_at_startup(start):
+    async with start("production") as production:
+        production.hub.clock.advance(3600)  # no check has reached the location
+        assert running_tasks(production.hub) == OUTBOUND
+        async with start("snapshot") as snapshot:
+            snapshot.hub.clock.advance(3600)
+            await check_locations(snapshot.hub)
+        await check_locations(production.hub)
+        assert "stale" in (await production("takeover", "--dry-run")).out
+        assert running_tasks(production.hub) == OUTBOUND
