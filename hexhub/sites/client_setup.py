@@ -8,7 +8,7 @@ from __future__ import annotations
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError, View
-from hexhub.domain.accounts import permissions, scopes
+from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.operations import upstreams
 from hexhub.errors import HubError, Unauthenticated
@@ -84,10 +84,7 @@ async def profile(call: Call) -> StreamResponse:
 
 
 def _organizations(view: View, actor: Actor) -> list[str]:
-    if actor.is_job:
-        names = sorted(permissions.job_repositories(actor))
-    else:
-        names = scopes.repositories(view, actor.credential.owner) if actor.credential else []
+    names = viewers.repositories(view, viewers.authenticated(actor))
     return [name for name in names if name != PUBLIC and permissions.may_fetch(view, actor, name)]
 
 

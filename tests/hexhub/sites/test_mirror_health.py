@@ -46,7 +46,7 @@ async def test_the_set_up_page_has_the_lines_of_both_faces(pair: Pair) -> None:
     page = (await pair.get("/setup", accept="text/html")).body.decode()
     page = re.sub("<[^>]+>", "", page)
     assert f"export HEX_CDN={url} HEX_BUILDS_URL={url}\nmix hex.config mirror_url {url}" in page
-    assert f"mix hex.repo add hexpm {url}/repo --fetch-public-key" in page
+    assert f"curl -fsSO {url}/hexhub-setup" in page
 
 
 async def test_a_hub_without_an_upstream_does_not_speak_of_one(hub: TestHub) -> None:
