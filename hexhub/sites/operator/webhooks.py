@@ -11,7 +11,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import Hook
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.specs import Spec
+from hexhub.sites.operator.specs import Query, Spec
 from hexhub.sites.shared import webhooks
 
 routes = Routes(operator_pipeline)
@@ -47,14 +47,13 @@ async def index(call: Call) -> StreamResponse:
 @Spec(
     returns=(HOOK, "{secret: str}"),
     body={"url": str, "format": str | None, "events": list[str] | None},
-    query={"org": str | None},
     status=201,
 )
-async def add(call: Call) -> object:
+async def add(call: Call, *, org: Query[str | None]) -> object:
     """Create a webhook. Only this response contains its secret."""
-    if call.query.get("org") == "":
+    if org == "":
         raise BadRequest("org is empty. Name an organization, or omit org for a hub-wide webhook.")
-    return await webhooks.add_from_body(call, operator_origin(call), _organization(call))
+    return await webhooks.add_from_body(call, operator_origin(call), org or "")
 
 
 @routes.post("/hooks/{id}/active", allow=WRITE)
