@@ -258,7 +258,7 @@ def docker_script(lab, machine, text):
     secret = lab.folder / f"{machine.home.parent.name}.secret"
     secret.write_text(lab.key)
     steps = " && ".join(f"({step})" for step in setup_page.docker_steps(text, secret))
-    return f"{steps} && ! grep -rE '{lab.key}|access_token =>( <<|$)' ~"
+    return f"{steps} && ! grep -rE '{lab.key}|access_token' --exclude=hexhub-setup ~"
 
 
 def job_script(lab, machine, text):

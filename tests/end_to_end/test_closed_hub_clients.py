@@ -66,7 +66,7 @@ def test_later_docker_steps_request_private_packages_only_from_the_hub(target, m
     later = "\nRUN mix compile\nRUN mix deps.get || true"
     for step in setup_page.docker_steps(shown("mix-docker", target) + later, tmp_path / "secret"):
         image.run(step)
-        image.run(f"! grep -rE '{target.read_key}|access_token =>( <<|$)' ~")
+        image.run(f"! grep -rE '{target.read_key}|access_token' --exclude=hexhub-setup ~")
 
 
 def test_a_trusted_job_fetches_organization_dependencies_with_its_key(hub, target, machine):

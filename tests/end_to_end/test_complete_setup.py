@@ -150,7 +150,9 @@ def clear_caches(machine):
 
 def files_with_credentials(lab, machine):
     files = (file for file in machine.home.parent.rglob("*") if file.is_file())
-    pattern = re.compile(rf"{lab.key}|access_token =>\s*<<".encode())
+    script = lab.node.request("GET", "/hexhub-setup").body  # its source names the field
+    files = (file for file in files if file.read_bytes() != script)
+    pattern = re.compile(f"{lab.key}|access_token".encode())
     return [file for file in files if file.suffix != ".beam" and pattern.search(file.read_bytes())]
 
 

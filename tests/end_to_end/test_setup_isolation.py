@@ -55,6 +55,7 @@ def test_a_successful_repeated_and_undone_setup(world, laptop):
     own_settings = laptop.profile / ".config/rebar3/rebar.config"
     own_settings.write_text("{erl_opts, []}.\n")
     assert "This project selects the profile" in laptop.set_up()
+    assert not any(each.contains(first_key) for each in laptop.requests)  # not even to revoke it
     stored = (laptop.profile / "hex.config").read_text()
     assert ("mine" in stored, "http_timeout" in stored, first_key in stored) == (True, True, False)
     assert own_settings.read_text() == "{erl_opts, []}.\n"

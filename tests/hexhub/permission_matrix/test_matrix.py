@@ -97,7 +97,7 @@ async def world(
 
 
 @pytest.mark.release
-async def test_each_calleris_let_in_where_it_may_and_nowhere_else(
+async def test_each_caller_is_let_in_where_it_may_and_nowhere_else(
     world: World, request: pytest.FixtureRequest
 ) -> None:
     both_addresses = "[node]" in request.node.name
