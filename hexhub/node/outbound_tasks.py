@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from hexhub.derived import assignment
 from hexhub.domain.operations import copied_hubs
-from hexhub.domain.operations.member_settings import derive_effective
+from hexhub.domain.operations.member_settings import Published, derive_effective
 from hexhub.formats.strictness import REQUIRED_GROUP
 from hexhub.hub import Hub
 from hexhub.schema import LocalValue
@@ -42,26 +42,8 @@ def assign_advisories(hub: Hub, task: Task) -> Task:
 def assign_rechecks(hub: Hub, task: Task) -> Task:
     """Re-check users on a voter that has the SSO settings. A stale hub postpones that."""
 
-    def has_secret(values: Values) -> bool:
-        return bool(values["HEXHUB_OIDC_CLIENT_SECRET"].text)
-
-    def is_configured(values: Values) -> bool:
-        if not values["HEXHUB_OIDC_ISSUER"].text or values["HEXHUB_OIDC_RECHECK"].text == "0":
-            return False
-        voters = hub.settings.published().voter_rows
-        is_public_client = not any(has_secret(row.values) for row in voters)
-        return is_public_client or has_secret(values)
-
     def is_assigned() -> bool:
-        published = hub.settings.published()
-        configured = {row.member: is_configured(row.values) for row in published.voter_rows}
-        # A voter without the required group would confirm the users who have left it.
-        with_group = {
-            name: has_settings and bool(derive_effective(published, name)[REQUIRED_GROUP].text)
-            for name, has_settings in configured.items()
-        }
-        if any(with_group.values()):
-            configured = with_group
+        configured = _recheck_candidates(hub.settings.published())
         return not hub.state.is_checking_staleness and assignment.is_assigned(hub.node, configured)
 
     async def step() -> None:
@@ -75,6 +57,23 @@ def assign_rechecks(hub: Hub, task: Task) -> Task:
         await task.step()
 
     return replace(task, step=step, is_assigned=is_assigned)
+
+
+def _recheck_candidates(published: Published) -> dict[str, bool]:
+    """Map each voter to whether it has the settings for re-checks."""
+    voters = {row.member: row.values for row in published.voter_rows}
+    with_secret = {name for name in voters if voters[name]["HEXHUB_OIDC_CLIENT_SECRET"].text}
+    configured = {
+        name
+        for name in with_secret or voters  # a public client has no secret
+        if voters[name]["HEXHUB_OIDC_ISSUER"].text
+        and voters[name]["HEXHUB_OIDC_RECHECK"].text != "0"
+    }
+    # A voter without the required group would confirm the users who have left it.
+    with_group = {
+        name for name in configured if derive_effective(published, name)[REQUIRED_GROUP].text
+    }
+    return {name: name in (with_group or configured) for name in voters}
 
 
 def _may_notify(hub: Hub) -> bool:
