@@ -86,11 +86,10 @@ request(Method, Path, Key, Body) ->
 send(Method, Request, Attempts) ->
     case send_once(Method, Request) of
         {ok, {{_, Status, _}, _, Body}} ->
-            Decoded = decode(Body),
             OlderMember = Status == 404 orelse (Status == 401 andalso Method == post),
             case Attempts > 1 andalso (OlderMember orelse lists:member(Status, [502, 503, 504])) of
                 true -> timer:sleep(1000), send(Method, Request, Attempts - 1);
-                false -> {Status, Decoded}
+                false -> {Status, decode(Body)}
             end;
         {error, Reason} ->
             Advice =
