@@ -229,8 +229,11 @@ def parse_workflow(lab, text):
     workflow = yaml.safe_load(text)
     (job,) = workflow.get("jobs", workflow).values()
     step = job["steps"][-1] if "steps" in job else {"run": job["script"][0]}
-    variables = {"HUB_KEY": lab.key} if "$HUB_KEY" in text else {}
-    variables |= {name: value for name, value in step.get("env", {}).items() if name != "HUB_KEY"}
+    variables = {"CI": "true"}
+    for name, value in step.get("env", {}).items():
+        variables[name] = value.replace("${{ secrets.HUB_KEY }}", lab.key)
+    if "script" in job and "id_tokens" not in job and "--public" not in text:
+        variables["HUB_KEY"] = lab.key  # GitLab exports a stored variable to every job
     if "id-token: write" in text or "enable-openid-connect" in text:
         variables["ACTIONS_ID_TOKEN_REQUEST_URL"] = f"{lab.issuer.url}/job-token?v=1"
         variables["ACTIONS_ID_TOKEN_REQUEST_TOKEN"] = "of this job"
