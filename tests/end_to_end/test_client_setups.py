@@ -345,7 +345,9 @@ def publish(lab, repository, label, version):
     release = lab.balancer.request("GET", path, key=lab.publisher).json()
     assert release["has_docs"], label
     assert release["provenance"]["kind"] == ("key" if label == BY_HAND else "ci"), label
-    assert label != WORKLOAD or not re.search(r"curl|KEY", text)
+    if label == WORKLOAD:  # Hex exchanges the token itself, so the job only downloads the script
+        (line,) = re.findall(r".*(?:curl|KEY).*", text)
+        assert re.fullmatch(r" *curl -fsSO \S+/hexhub-setup", line)
 
 
 def in_parallel(function, items):
