@@ -16,6 +16,7 @@ from tests.end_to_end.used_laptop import (
     Laptop,
     running_world,
 )
+from tests.support import setup_page
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM
 
@@ -240,6 +241,114 @@ def test_a_redirected_profile_stops_the_build(laptop):
         laptop.directory / "mix.exs", "hex: [", 'hex: [trusted_mirror_url: "https://hex.pm", '
     )
     assert "Remove trusted_mirror_url" in laptop.fetch("mix")[0].text
+
+
+def test_a_mirror_in_the_project_stops_a_job_before_it_receives_the_key(world, laptop):
+    job = f"export HUB_KEY={world.key()}\n{world.block('mix, CI: Run')}"
+    laptop.run(job)
+    option = 'hex: [trusted_mirror_url: "https://hex.pm"],'
+    replace_in(laptop.directory / "mix.exs", "app: :work,", f"app: :work, {option}")
+
+    for command in (job, f"{SAVED} run mix deps.get", f". ~/.hexhub/*/env.sh; {SAVED} status"):
+        output = laptop.try_run(command)
+        assert (output.code, "trusted_mirror_url in mix.exs" in output.text) == (1, True)
+
+
+def test_one_private_repository_does_not_satisfy_a_selector(world, laptop):
+    laptop.write("hub.pem", world.hubs[HUB].public_key())
+    options = f"--public-key ~/hub.pem --auth-key {world.key()}"
+    laptop.run(f"mix hex.repo add acme https://{HUB}/repos/acme {options}")
+    commit_selectors(laptop)
+    replace_in(laptop.directory / "mix.exs", "repo:", "organization:")
+
+    laptop.assert_stops(["mix"])
+
+
+def test_a_job_uses_its_own_key_although_the_user_has_a_profile(world, laptop):
+    user_key, job_key = world.key(), world.key()
+    laptop.set_up(key=user_key)
+    laptop.run(f"HUB_KEY={job_key} {SAVED} acme --machine --dir ~/job --no-install")
+
+    for tool in FETCH:
+        laptop.assert_uses(HUB, ". ~/job/env.sh", [tool])
+        assert not any(each.contains(user_key) for each in laptop.requests)
+
+
+def test_rebar3_trusts_a_private_ca_until_its_last_hub_is_undone(world, laptop):
+    laptop.write(".config/rebar3/rebar.config", "{erl_opts, []}.")
+    personal = laptop.personal_files()
+    for project, host in (("work", HUB), ("client", SECOND)):
+        block = setup_page.with_options(world.block(LAPTOP, host), "--yes")
+        laptop.enter(project).run(f"export HUB_KEY={world.key(host)}\n{block}")
+
+    laptop.run(f"{SAVED} undo")
+    laptop.assert_uses(SECOND, tools=["rebar3"])
+
+    laptop.run(f"{SAVED.replace(HUB, SECOND)} undo")
+    assert laptop.personal_files() == personal
+
+
+def mix_file(options):
+    module = f"P{len(options)}"
+    return (
+        f"defmodule {module} do\n  use Mix.Project\n  def project do\n    [{options}]\n  end\nend\n"
+    )
+
+
+MIX_APP = (
+    'app: :a, version: "1.0.0", '
+    'deps: [{:ex_core, "~> 1.0", organization: "acme"}, {:ex_open, "~> 1.0"}]'
+)
+REBAR3_DEPS = "{deps, [erl_core, erl_open]}.\n"
+LAYOUTS = {
+    "computed config_path": {
+        "mix.exs": mix_file(f'{MIX_APP}, config_path: Path.expand("../shared.exs", __DIR__)'),
+        "../shared.exs": "import Config\n",
+    },
+    "child with its own configuration": {
+        "mix.exs": mix_file('apps_path: "services"'),
+        "services/a/mix.exs": mix_file(MIX_APP),
+    },
+    "rebar3 umbrella": {
+        "rebar.config": "{deps, []}.\n",
+        "apps/a/rebar.config": REBAR3_DEPS,
+        "apps/a/src/a.app.src": '{application, a, [{vsn, "1"}]}.\n',
+    },
+    "REBAR_CONFIG=ci.config": {"ci.config": REBAR3_DEPS},
+    "REBAR_CONFIG=./rebar.config": {"rebar.config": REBAR3_DEPS},
+}
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_the_status_fails_until_every_directory_of_a_project_uses_the_hub(laptop, layout):
+    laptop.enter(".").set_up()
+    for name, text in LAYOUTS[layout].items():
+        laptop.write(f"project/{name}", text)
+    if "=" in layout:
+        laptop.environment.update([layout.split("=")])
+
+    laptop.enter("project")
+    assert laptop.try_run(f"{SAVED} status").code == 1
+    laptop.run(f"{SAVED} acme --yes --no-install && {SAVED} status")
+
+    for name in LAYOUTS[layout]:
+        if name.endswith(("mix.exs", ".config")):
+            laptop.enter(f"project/{name.rpartition('/')[0]}")
+            laptop.assert_uses(HUB, tools=["mix" if name.endswith("mix.exs") else "rebar3"])
+
+
+def test_the_status_finds_a_private_package_wherever_rebar3_declares_it(laptop):
+    laptop.enter(".").set_up()
+    for term, is_private in {
+        "{profiles, [{test, [{deps, [erl_core]}]}]}": True,
+        '{plugins, [{erl_core, "1.0.0"}]}': True,
+        "{project_plugins, [{core, {pkg, erl_core}}]}": True,
+        '{deps, [erl_core]}. {hex, [{repos, [#{name => <<"other">>}]}]}': True,
+        '{deps, [{erl_core, {git, "https://forge.test/core", {tag, "1"}}}]}': False,
+    }.items():
+        laptop.write("project/rebar.config", f"{term}.\n")
+        output = laptop.enter("project").try_run(f"{SAVED} status")
+        assert (output.code, "is a package of acme" in output.text) == (is_private, is_private)
 
 
 def install_0_5_0(laptop, host):

@@ -15,7 +15,7 @@ from textwrap import indent
 from hexhub.domain.auth import oauth_clients
 from hexhub.formats import git_names
 
-SECTIONS = ("main", "hub", "http", "profile", "project", "tools", "old_setup", "common")
+SECTIONS = ("main", "hub", "http", "profile", "project", "edits", "tools", "old_setup", "common")
 COMMANDS = frozenset({"setup", "login", "status", "run", "logout", "undo", "help"})
 """The commands that could also be the name of an organization."""
 MIX_SELECTOR, REBAR3_SELECTOR = "selector.exs", "selector.script"

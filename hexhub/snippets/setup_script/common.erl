@@ -102,6 +102,9 @@ utf8(Text) ->
 native(Text) ->
     unicode:characters_to_binary(Text, unicode, file:native_name_encoding()).
 
+from_native(Bytes) ->
+    unicode:characters_to_list(Bytes, file:native_name_encoding()).
+
 quote(Text) ->
     ["'", string:replace(Text, "'", "'\\''", all), "'"].
 
@@ -116,9 +119,12 @@ confirm(_, #{"--yes" := _}) ->
 confirm(_, #{"--machine" := _}) ->
     false;
 confirm(Question, _) ->
-    Reply = os:getenv("CI", "") == "" andalso io:get_line("\n" ++ Question ++ " [y/N] "),
+    Reply = not is_ci() andalso io:get_line("\n" ++ Question ++ " [y/N] "),
     is_list(Reply) orelse print("~nThere is no input. To accept, add --yes.", []),
     is_list(Reply) andalso matches(utf8(Reply), "(?i)^\\s*y(es)?\\s*$").
+
+is_ci() ->
+    not lists:member(os:getenv("CI", ""), ["", "false", "0"]).
 
 %% Describes an error without its strings, which could contain a credential.
 atoms(Term) ->

@@ -39,7 +39,10 @@ system_certificates() ->
     end.
 
 certificate_bundle(Private) ->
-    public_key:pem_encode([{'Certificate', Der, not_encrypted} || Der <- Private ++ system_certificates()]).
+    encode_certificates(Private ++ system_certificates()).
+
+encode_certificates(Certificates) ->
+    public_key:pem_encode([{'Certificate', Der, not_encrypted} || Der <- Certificates]).
 
 configure_proxy(Scheme, Host) ->
     Name = Scheme ++ "_proxy",

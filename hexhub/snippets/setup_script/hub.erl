@@ -16,10 +16,10 @@ choose_credential(_, #{login := _}) ->
 choose_credential(Stored, _) ->
     case os:getenv("HUB_KEY") of
         false ->
-            case {is_reusable(Stored), os:getenv("CI", "")} of
+            case {is_reusable(Stored), is_ci()} of
                 {true, _} -> maps:with([key, issued], Stored);
-                {false, CI} when CI == ""; CI == "false" -> sign_in();
-                {false, _} -> fail("HUB_KEY is not set. Store an API key that can fetch as that secret.", [])
+                {false, false} -> sign_in();
+                {false, true} -> fail("HUB_KEY is not set. Store an API key that can fetch as that secret.", [])
             end;
         Value ->
             Key = utf8(string:trim(Value)),

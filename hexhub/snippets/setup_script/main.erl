@@ -23,7 +23,7 @@ Commands:
 Options:
   --machine     Prepare the profile for every project, as in CI and Docker.
   --public      Fetch only public packages, without an API key.
-  --dir DIR     Store the profile in DIR. A project's selector does not look there.
+  --dir DIR     Store the profile in DIR. Select it with DIR/env.sh.
   --no-install  Do not install Hex or rebar3.
   --yes         Accept every offered change.").
 
@@ -102,6 +102,7 @@ prepare_profile(Names, Dir, Options) ->
     require_complete_script(),
     require_own_directory(Dir),
     is_map_key("--machine", Options) andalso require_clean_job_environment(),
+    [fail("~ts", [Problem]) || is_map_key("--machine", Options), Problem <- mirror_problems()],
     Old = read_profile(Dir),
     Authorities = configure_http(Old),
     verify_public_key(),
@@ -126,6 +127,8 @@ status(Dir) ->
     #{key := Key} = Profile = require_profile(Dir),
     describe_profile(Dir, Profile),
     report_old_setup(Dir),
+    Found = projects(),
+    Projects = [Project || not selects_other_hub(Found), Project <- Found],
     Online =
         try
             configure_http(Profile),
@@ -134,11 +137,11 @@ status(Dir) ->
             Compared = [organizations, vendors, public_key],
             maps:with(Compared, Access#{public_key => ?PUBLIC_KEY}) == maps:with(Compared, Profile) orelse
                 fail("The profile is signed out or outdated. Run: ~ts", [saved_command(Dir)]),
-            unlisted_organization_problems(Profile)
+            unlisted_organization_problems(Projects, Profile)
         catch
             throw:{failed, Message} -> [Message]
         end,
-    case profile_problems(Dir, Profile) ++ project_problems(Dir, Profile) ++ Online of
+    case profile_problems(Dir, Profile) ++ project_problems(Projects, Dir, Profile) ++ Online of
         [] -> print("The profile can fetch from the hub.", []);
         Problems -> fail("~ts", [lists:join("\n", Problems)])
     end.
@@ -150,6 +153,9 @@ describe_profile(Dir, #{organizations := Organizations, vendors := Vendors} = Pr
     print("API key:       ~ts", [maps:get(key_description, Profile)]),
     Repositories = ["hexpm" | Organizations] ++ [Name || #{name := Name} <- Vendors],
     print("Repositories:  ~ts", [lists:join(", ", Repositories)]),
+    [print("In mix, ~ts names another server. To use the hub's, run mix hex.repo remove ~ts, then the setup.", [Name, Name])
+     || {Name, Entry} <- maps:to_list(repositories(terms_or_empty(path(Dir, "hex.config")))),
+        lists:member(Name, Repositories), is_elsewhere(Entry)],
     maps:get(has_upstream, Profile) orelse
         print("This hub has no upstream, so the profile cannot fetch hex.pm's packages.", []).
 

@@ -1,157 +1,159 @@
-%%% The project in the current directory
+%%% The projects in the current directory
 
--define(PIN, "hex: [api_url: \"" ?HUB "/api\"],").
+%% An umbrella's child is a project too, because a build in its directory reads only its own files.
+projects() ->
+    Mix = [File || filelib:is_regular("mix.exs"), File <- ["mix.exs" | mix_children()]],
+    Root = os:getenv("REBAR_CONFIG", "rebar.config"),
+    Children = [File || filelib:is_regular(Root), File <- rebar3_children(Root), rebar3_packages(File) /= []],
+    [#{tool => mix, file => File, selector => mix_config(File)} || File <- Mix] ++
+        [#{tool => rebar3, file => File, selector => File ++ ".script"}
+         || filelib:is_regular(Root), File <- [Root | Children]].
 
-offer_selectors(Names, #{organizations := Organizations}, Options) ->
-    %% Any user can add you to an organization, so several are never listed by default.
-    Listed =
-        case {Names, Organizations} of
-            {[], [_, _ | _]} -> unknown;
-            {[], _} -> Organizations;
-            _ -> Names
-        end,
-    case {project_tools(), selects_other_hub()} of
-        {[], _} ->
-            print("~nNext, run this in each project that does not select the hub yet:~n~n  ~ts~n",
-                  [lists:join(" ", [saved_command(default_directory()), "setup" | Names])]);
-        {_, true} ->
-            print("This project selects another hub, and was not changed.", []);
-        {Tools, false} ->
-            offer_edits(lists:append([edits(Tool, Listed) || Tool <- Tools]), Options)
+mix_children() ->
+    Dir = hd(literal_option("mix.exs", "apps_path") ++ ["apps"]),
+    filelib:wildcard(Dir ++ "/*/mix.exs").
+
+rebar3_children(Root) ->
+    Patterns = proplists:get_value(project_app_dirs, terms(Root), ["apps/*", "lib/*"]),
+    [File || Pattern <- Patterns -- ["."], File <- filelib:wildcard(Pattern ++ "/rebar.config")].
+
+%% The configuration files that a build of this project reads.
+build_files(#{tool := Tool, file := File}) ->
+    case {Tool, same_file(filename:dirname(File), ".")} of
+        {mix, true} -> [File | mix_children()];
+        {rebar3, true} -> [File | rebar3_children(File)];
+        {_, false} -> [File]
     end.
 
-offer_edits([], _) ->
-    print("This project selects the profile.", []);
-offer_edits(Edits, Options) ->
-    [print("~n~ts needs:~n~n~ts", [File, re:replace(string:trim(Lines), "(?m)^(?=.)", "  ", [global])])
-     || {File, Lines, _} <- Edits],
-    Automatic = [{File, Content} || {File, _, Content} <- Edits, Content /= manual],
-    Accepted = Automatic /= [] andalso confirm("Add these lines to this project?", Options),
-    [write(File, with_line_endings(read(File), Content)) || Accepted, {File, Content} <- Automatic],
-    [case Accepted andalso Content /= manual of
-         true -> print("Updated ~ts. Commit it.", [File]);
-         false -> print("~ts was not changed. Add its lines before using the hub in this project.", [File])
-     end || {File, _, Content} <- Edits].
-
-with_line_endings(Original, Content) ->
-    case matches(Original, "\r\n") of
-        true -> re:replace(Content, "\r?\n", "\r\n", [global]);
-        false -> Content
+mix_config(File) ->
+    case {literal_option(File, "config_path"), matches(code(File), "config_path|\\bCode\\.\\w+_file\\b")} of
+        {[Path], _} -> beside(File, Path);
+        {_, false} -> beside(File, "config/config.exs");
+        {_, true} -> beside(File, computed_config_path(File))
     end.
 
-%% Each edit is {File, Lines, NewContent}, with `manual` where the position is uncertain.
-edits(mix, _) ->
-    File = selector_file(mix),
-    Selector = embedded("selector.exs"),
-    Config = case read(File) of <<>> -> "import Config"; Text -> trim_end(Text) end,
-    [{File, Selector, [Config, "\n\n", Selector]} || not has_selector(mix)] ++
-        [{Project, "# In the project function\n" ?PIN, pin_api_url(read(Project))} || Project <- unpinned_files()];
-edits(rebar3, Organizations) ->
-    File = selector_file(rebar3),
-    Selector = embedded("selector.script"),
-    [{File, Selector, [Selector, read(File)]} || not has_selector(rebar3)] ++
-        [organizations_edit(Organizations) || Organizations /= [], not lists_organization(Organizations)].
-
-pin_api_url(Source) ->
-    Start = "(\\bdef project(?:\\(\\))?(?: do|,\\s*do:)\\s*\\[)(\\s*)(?=\\w+:)",
-    case matches(Source, Start) andalso not matches(Source, "\\bhex:\\s+[^:\"\\s]") of
-        true -> re:replace(Source, Start, "\\1\\2" ?PIN "\\2");
-        false -> manual
+literal_option(File, Name) ->
+    case re:run(code(File), ["\\b", Name, ":\\s*\"([^\"#]+)\"\\s*[],#]"], [global, {capture, [1], binary}]) of
+        {match, Values} -> [from_native(Value) || [Value] <- Values];
+        nomatch -> []
     end.
 
-organizations_edit(unknown) ->
-    {File, Lines, _} = organizations_edit([<<"ORGANIZATION">>]),
-    {File, ["%% To add this automatically, name the organizations in the setup command.\n", Lines], manual};
-organizations_edit(Names) ->
-    Repos = ["{repos, [", lists:join(", ", [["#{name => <<\"hexpm:", Name, "\">>}"] || Name <- Names]), "]}"],
-    Term = ["{hex, [", Repos, "]}.\n"],
-    Source = read("rebar.config"),
-    Start = "(?m)^\\{hex,\\s*\\[",
-    %% rebar3 ignores a second `hex` term.
-    Content =
-        case proplists:get_value(hex, terms("rebar.config")) of
-            undefined -> [trim_end(Source), "\n\n", Term];
-            Hex ->
-                case Hex /= [] andalso matches(Source, Start) andalso not lists:keymember(repos, 1, Hex) of
-                    true -> re:replace(Source, Start, ["&", Repos, ", "]);
-                    false -> manual
-                end
-        end,
-    {"rebar.config", Term, Content}.
-
-lists_organization(unknown) -> rebar3_repositories() /= [];
-lists_organization(Names) -> Names -- rebar3_repositories() == [].
-
-rebar3_repositories() ->
-    [lists:last(string:split(Name, "hexpm:"))
-     || {hex, Hex} <- terms("rebar.config"), Term <- Hex, element(1, Term) == repos,
-        #{name := Name} <- element(tuple_size(Term), Term), Name /= <<"hexpm">>].
-
-project_tools() ->
-    [Tool || {Tool, File} <- [{mix, "mix.exs"}, {rebar3, "rebar.config"}], filelib:is_regular(File)].
-
-mix_files() ->
-    filelib:wildcard("mix.exs") ++ filelib:wildcard("apps/*/mix.exs").
-
-unpinned_files() ->
-    [File || File <- mix_files(), not matches(code(File), "api_url:\\s*\"\\Q" ?HUB "/api\\E")].
-
-selector_file(rebar3) ->
-    "rebar.config.script";
-selector_file(mix) ->
-    case re:run(code("mix.exs"), "config_path:\\s*\"([^\"#]+)\"", [{capture, [1], list}]) of
-        {match, [File]} -> File;
-        nomatch -> "config/config.exs"
+%% This loads mix.exs, but neither its configuration nor Hex.
+computed_config_path(File) ->
+    Code = "Mix.start(); Code.require_file(\"mix.exs\"); "
+           "IO.puts(\"config_path=\" <> Base.encode64(Mix.Project.config()[:config_path]))",
+    Options = [{args, ["-e", Code]}, {cd, filename:dirname(File)}, exit_status, stderr_to_stdout,
+               {env, [{"HUB_KEY", false}, {"ESCRIPT_NAME", false}]}],
+    Output = [port_output(open_port({spawn_executable, Elixir}, Options))
+              || [_ | _] = Elixir <- [os:find_executable("elixir")]],
+    case re:run(Output, "config_path=([\\w+/=]+)\\s*$", [{capture, [1], binary}]) of
+        {match, [Path]} -> from_native(base64:decode(Path));
+        nomatch -> fail("Cannot determine the config_path of ~ts. Check that mix can load this project.", [File])
     end.
 
-has_selector(Tool) ->
-    matches(code(selector_file(Tool)), "\\Q.hexhub/" ?NAME "/select.\\E").
+port_output(Port) ->
+    receive
+        {Port, {data, Data}} -> [Data | port_output(Port)];
+        {Port, {exit_status, _}} -> []
+    end.
 
-selects_other_hub() ->
-    lists:any(fun(Tool) ->
-        matches(code(selector_file(Tool)), "\\.hexhub/.+/select\\.") andalso not has_selector(Tool)
-    end, project_tools()).
+%% Resolves a path in a project's file, so that the children of an umbrella name a shared file alike.
+beside(File, Path) ->
+    Parts = lists:foldl(fun
+        (".", Parents) -> Parents;
+        ("..", [_ | [_ | _] = Parents]) -> Parents;
+        (Part, Parents) -> [Part | Parents]
+    end, [], filename:split(filename:absname(path(filename:dirname(File), Path)))),
+    Absolute = filename:join(lists:reverse(Parts)),
+    case string:prefix(Absolute, filename:absname("") ++ "/") of
+        nomatch -> Absolute;
+        Relative -> Relative
+    end.
+
+has_selector(#{selector := File}) ->
+    matches(code(File), "\\Q.hexhub/" ?NAME "/select.\\E").
+
+selects_other_hub(Projects) ->
+    lists:any(fun(#{selector := File} = Project) ->
+        matches(code(File), "\\.hexhub/.+/select\\.") andalso not has_selector(Project)
+    end, Projects).
 
 %% A file's content without its comment lines.
 code(File) ->
     re:replace(read(File), "(?m)^[ \\t]*[#%](?!\\{).*", "", [global]).
 
-project_problems(Dir, Profile) ->
+rebar3_repositories(File) ->
+    [lists:last(string:split(Name, "hexpm:"))
+     || {hex, Hex} <- terms(File), Term <- Hex, element(1, Term) == repos,
+        #{name := Name} <- element(tuple_size(Term), Term), Name /= <<"hexpm">>].
+
+%% The Hex packages among the dependencies and plugins of every profile, and in the lock file.
+rebar3_packages(File) ->
+    Terms = terms(File),
+    InProfiles = [Term || {profiles, Profiles} <- Terms, {_, Config} <- Profiles, Term <- Config],
+    Declared = [package_name(Dependency)
+                || {Kind, List} <- Terms ++ InProfiles, lists:member(Kind, [deps, plugins, project_plugins]),
+                   Dependency <- List, not has_own_source(Dependency)],
+    Locked = [Name || {_Format, Locks} <- terms_or_empty(beside(File, "rebar.lock")), {_, {pkg, Name, _}, _} <- Locks],
+    lists:usort(Declared ++ Locked).
+
+has_own_source(Dependency) ->
+    is_tuple(Dependency) andalso [Source || Source <- tuple_to_list(Dependency), element(1, Source) /= pkg] /= [].
+
+package_name(Dependency) when is_tuple(Dependency) ->
+    package_name(hd([Name || {pkg, Name} <- tuple_to_list(Dependency)] ++ [element(1, Dependency)]));
+package_name(Name) ->
+    utf8(format("~ts", [Name])).
+
+%%% The checks of the status command
+
+project_problems(Projects, Dir, Profile) ->
     MachineWide = is_machine_wide(Dir),
-    Selecting = [Tool || Tool <- project_tools(), has_selector(Tool)],
-    Unselected = [Tool || Tool <- project_tools() -- Selecting, not MachineWide, not selects_other_hub()],
+    {Selecting, Others} = lists:partition(fun(Project) -> has_selector(Project) end, Projects),
+    Selectors = lists:usort([File || #{selector := File} <- Selecting]),
     print("Selected by:   ~ts", [if MachineWide -> "the environment, for every project";
-                                    Selecting /= [] -> lists:join(", ", [selector_file(T) || T <- Selecting]);
+                                    Selectors /= [] -> lists:join(", ", Selectors);
                                     true -> "nothing in this directory" end]),
-    [format("This project has private dependencies, but ~ts does not select the profile. "
-            "~p would use hex.pm. Run: ~ts", [selector_file(Tool), Tool, saved_command(Dir)])
-     || Tool <- Unselected, has_private_dependencies(Tool, Profile)] ++
+    lists:usort([format("This project has private dependencies, but ~ts does not select the profile. "
+                        "~p would use hex.pm. Run: ~ts", [File, Tool, saved_command(Dir)])
+                 || not MachineWide, #{tool := Tool, selector := File} = Project <- Others,
+                    has_private_dependencies(Project, Profile)]) ++
+        [Problem || MachineWide orelse Selectors /= [], Problem <- mirror_problems()] ++
+        [format("~ts replaces the profile's repositories. Remove the word replace from its repos term.", [File])
+         || #{tool := rebar3, file := File} <- Selecting ++ [Other || MachineWide, Other <- Others],
+            {hex, Hex} <- terms(File), {repos, replace, _} <- Hex] ++
         [format("~ts overrides the profile. Unset it.", [Name]) || MachineWide, Name <- stray_variables()].
 
-has_private_dependencies(Tool, #{organizations := Organizations, vendors := Vendors}) ->
+%% A mirror replaces the hub's URL, and a trusted one receives its key.
+mirror_problems() ->
+    [format("The ~ts in mix.exs overrides the profile. Remove it.", [Name])
+     || Name <- ["mirror_url", "trusted_mirror_url"], matches(code("mix.exs"), ["\\b", Name, ":\\s"])].
+
+has_private_dependencies(#{tool := Tool, file := File} = Project, #{organizations := Organizations, vendors := Vendors}) ->
+    Files = build_files(Project),
     lists:any(fun(Name) ->
         case Tool of
             rebar3 ->
-                lists:member(Name, rebar3_repositories());
+                lists:any(fun(Config) -> lists:member(Name, rebar3_repositories(Config)) end, Files);
             mix ->
                 Quoted = ["[\":](\\w+:)?\\Q", Name, "\\E\\b"],
-                matches([code(File) || File <- mix_files()], ["(repo|organization):?\\s+", Quoted]) orelse
-                    matches(read("mix.lock"), ["\\], ", Quoted])
+                matches([code(Source) || Source <- Files], ["(repo|organization):?\\s+", Quoted]) orelse
+                    matches(read(beside(File, "mix.lock")), ["\\], ", Quoted])
         end
     end, Organizations ++ [Name || #{name := Name} <- Vendors]).
 
 %% rebar3's files do not record a dependency's repository, so only the hub can identify a private one.
-unlisted_organization_problems(#{key := Key, organizations := Organizations} = Profile) ->
-    Packages = [package_name(Dependency) || {deps, List} <- terms("rebar.config"), Dependency <- List],
-    UsesDefault = has_selector(rebar3) orelse is_profile(os:getenv("REBAR_GLOBAL_CONFIG_DIR", "")),
-    Listed = rebar3_repositories() ++ [Name || UsesDefault, Name <- maps:get(default_organizations, Profile)],
-    [format("~ts is a package of ~ts, but rebar.config lists no organization. To use it, run: ~ts setup ~ts",
-            [Package, Organization, saved_command(default_directory()), Organization])
-     || Packages /= [], Listed == [], not selects_other_hub(),
-        Organization <- Organizations, Names <- [package_names(Organization, Key)], Package <- Packages,
+unlisted_organization_problems(Projects, #{key := Key, organizations := Organizations} = Profile) ->
+    UsesDefault = fun(Project) ->
+        maps:get(default_organizations, Profile) /= [] andalso
+            (has_selector(Project) orelse is_profile(os:getenv("REBAR_GLOBAL_CONFIG_DIR", "")))
+    end,
+    Unlisted = [{File, Package}
+                || #{tool := rebar3, file := File} = Project <- Projects, not UsesDefault(Project),
+                   not lists:any(fun(Name) -> lists:member(Name, Organizations) end, rebar3_repositories(File)),
+                   Config <- build_files(Project), Package <- rebar3_packages(Config)],
+    [format("~ts is a package of ~ts, but ~ts lists no organization. To use it, run: ~ts setup ~ts",
+            [Package, Organization, File, saved_command(default_directory()), Organization])
+     || Unlisted /= [], Organization <- Organizations, Names <- [package_names(Organization, Key)],
+        {File, Package} <- lists:usort(Unlisted),
         binary:match(Names, <<10, (byte_size(Package)), Package/binary>>) /= nomatch].
-
-package_name(Name) when is_atom(Name) ->
-    atom_to_binary(Name);
-package_name(Dependency) ->
-    package_name(hd([Name || {pkg, Name} <- tuple_to_list(Dependency), is_atom(Name)] ++ [element(1, Dependency)])).

@@ -1,8 +1,10 @@
 # Selects this profile for the running mix.
 repair = "Run: escript ~/.hexhub/@NAME@/hexhub-setup"
+previous = System.get_env()
+{:ok, :ok} = :file.script(Path.join(__DIR__, "select.script"))
 
 stored =
-  case :file.consult(Path.join(__DIR__, "hex.config")) do
+  case :file.consult(Path.join(System.fetch_env!("HEX_HOME"), "hex.config")) do
     {:ok, terms} -> terms
     _ -> []
   end
@@ -17,9 +19,6 @@ for name <- [:mirror_url, :trusted_mirror_url] do
   if Process.whereis(Mix.ProjectStack) && Mix.Project.config()[:hex][name],
     do: Mix.raise("This project selects a HexHub profile. Remove #{name} from mix.exs.")
 end
-
-previous = System.get_env()
-{:ok, :ok} = :file.script(Path.join(__DIR__, "select.script"))
 
 if previous["HEX_API_KEY"] != System.get_env("HEX_API_KEY") and
      match?(["hex." <> _ | _], System.argv()),

@@ -32,8 +32,8 @@ install_rebar3(File) ->
 
 run_build(Dir, Program, Arguments) ->
     #{key := Key} = Profile = require_profile(Dir),
-    [fail("~ts", [Problem]) || Problem <- profile_problems(Dir, Profile)],
-    selects_other_hub() andalso fail("This project selects another hub. Use that hub's hexhub-setup.", []),
+    [fail("~ts", [Problem]) || Problem <- profile_problems(Dir, Profile) ++ mirror_problems()],
+    selects_other_hub(projects()) andalso fail("This project selects another hub. Use that hub's hexhub-setup.", []),
     configure_http(Profile),
     Settings = temporary_name(path(Dir, "gitconfig")),
     Installer = temporary_name(path(Dir, "install.exs")),
@@ -92,18 +92,21 @@ offer_rebar3_authorities(#{authorities := Authorities}, Options) ->
     Config = personal_rebar3("rebar.config"),
     Bundle = rebar3_bundle(),
     case proplists:get_value(ssl_cacerts_path, terms_or_empty(Config)) of
-        undefined ->
-            print("For the private CA, rebar3 needs this in ~ts:~n~ts", [Config, rebar3_bundle_line()]),
-            Unattended = is_map_key("--machine", Options) andalso not filelib:is_regular(Config),
-            case Unattended orelse confirm("Add it? rebar3 then trusts this CA in every project.", Options) of
+        Current when Current == undefined; Current == Bundle ->
+            Current == Bundle orelse
+                print("For the private CA, rebar3 needs this in ~ts:~n~ts", [Config, rebar3_bundle_line()]),
+            Unattended = is_map_key("--machine", Options) andalso
+                (Current == Bundle orelse not filelib:is_regular(Config)),
+            AcceptedBefore = Current == Bundle andalso filelib:is_regular(rebar3_authorities(?NAME)),
+            case AcceptedBefore orelse Unattended orelse
+                     confirm("Make rebar3 trust the hub's CA in every project?", Options) of
                 true ->
-                    write(Bundle, certificate_bundle(Authorities)),
-                    write(Config, [read(Config), rebar3_bundle_line()]);
+                    write(rebar3_authorities(?NAME), encode_certificates(Authorities)),
+                    write(Bundle, certificate_bundle(all_rebar3_authorities())),
+                    Current == Bundle orelse write(Config, [read(Config), rebar3_bundle_line()]);
                 false ->
                     warn("rebar3 cannot reach the hub until you run the setup again and accept.", [])
             end;
-        Bundle ->
-            write(Bundle, certificate_bundle(lists:usort(Authorities ++ certificates(Bundle)) -- system_certificates()));
         File ->
             Authorities -- certificates(File) == [] orelse
                 warn("rebar3 cannot reach the hub until you append its CA to ~ts.", [File])
@@ -111,14 +114,23 @@ offer_rebar3_authorities(#{authorities := Authorities}, Options) ->
 
 remove_rebar3_authorities() ->
     Config = personal_rebar3("rebar.config"),
-    case binary:split(read(Config), rebar3_bundle_line()) of
-        [Before, After] -> write(Config, [Before, ["\n" || After /= <<>>], After]), delete(rebar3_bundle());
-        [_] -> ok
+    delete(rebar3_authorities(?NAME)),
+    case {all_rebar3_authorities(), binary:split(read(Config), rebar3_bundle_line())} of
+        {[], [Before, After]} -> write(Config, [Before, ["\n" || After /= <<>>], After]), delete(rebar3_bundle());
+        {Others, _} -> filelib:is_regular(rebar3_bundle()) andalso write(rebar3_bundle(), certificate_bundle(Others))
     end.
+
+%% rebar3 reads one file, so the bundle is generated from a file per hub.
+rebar3_authorities(Hub) ->
+    personal_rebar3("hexhub-" ++ Hub ++ ".pem").
+
+all_rebar3_authorities() ->
+    Names = filelib:wildcard("hexhub-*.pem", personal_rebar3("")),
+    lists:usort([Certificate || Name <- Names, Certificate <- certificates(personal_rebar3(Name))]).
 
 %% Outside the profile, because every rebar3 download fails if this file is missing.
 rebar3_bundle() ->
-    personal_rebar3("hexhub-" ?NAME ".pem").
+    personal_rebar3("hexhub.pem").
 
 rebar3_bundle_line() ->
     utf8(["\n{ssl_cacerts_path, ", io_lib:write_string(rebar3_bundle()), "}.\n"]).
