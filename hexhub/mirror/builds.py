@@ -17,6 +17,7 @@ from datetime import datetime, timedelta
 from functools import lru_cache
 
 from hexhub.errors import BadUpstreamResponse, NotFound
+from hexhub.formats import time_budgets
 from hexhub.mirror import verification
 from hexhub.mirror.file_cache import CachePolicy, CacheResult
 from hexhub.mirror.upstream import Fetched
@@ -33,8 +34,7 @@ _SUM = re.compile("[0-9a-f]{64}")
 LIST_SIZE_MAX = 4 * 1024 * 1024
 BUILD_SIZE_MAX = 512 * 1024 * 1024
 UNPACKED_SIZE_MAX = 4 * BUILD_SIZE_MAX
-BUILD_WAIT_S = 300.0
-"""Longer than for packages, because an OTP build is about 100 MB."""
+BUILD_WAIT_S = time_budgets.BUILDS.wait_s
 HOUR = timedelta(hours=1)
 
 

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from hexhub.config import Config, load
-from hexhub.formats import hub_config_file
+from hexhub.formats import hub_config_file, time_budgets
 from tests.deploy import kube_api
 from tests.deploy.test_chart import CHART, ROOT, SETS, egress
 from tests.programs import require
@@ -128,11 +128,13 @@ def test_service_account_and_extra_volumes(render):
     assert spec["containers"][0]["volumeMounts"][-1:] == values["extraVolumeMounts"]
 
 
-def test_the_ingress_admits_the_largest_package_unless_overridden(render):
+def test_the_ingress_admits_the_largest_package_and_slowest_route_unless_overridden(render):
     key = "nginx.ingress.kubernetes.io/proxy-body-size"
-    for given, size in (({}, "129m"), ({key: 0}, "0")):
+    timeout = "nginx.ingress.kubernetes.io/proxy-read-timeout"
+    defaults = {key: "129m", timeout: str(max(time_budgets.paths_by_timeout()))}
+    for given, expected in (({}, defaults), ({key: 0, timeout: 9}, {key: "0", timeout: "9"})):
         objects = render(json.dumps({"ingress": {"enabled": True, "annotations": given}}))
-        assert objects["Ingress", "hexhub"]["metadata"]["annotations"] == {key: size}
+        assert objects["Ingress", "hexhub"]["metadata"]["annotations"] == expected
 
 
 def test_scaling_below_the_quorum_is_refused(run, render, installed):

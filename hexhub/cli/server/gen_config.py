@@ -13,8 +13,15 @@ import click
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Options
 from hexhub.config import DEFAULT, Config
+from hexhub.formats import time_budgets
 
 TLS = "/etc/hexhub/tls"
+TIMEOUTS = {
+    "request": time_budgets.REQUEST_S,
+    "read_attempt": time_budgets.READ_ATTEMPT_S,
+    # nginx keeps sending reads to a frozen node, and its second attempt has the long timeout.
+    "first_attempt": time_budgets.READ_ATTEMPT_S // 2,
+}
 HAPROXY_LOOKUPS = """\
     # At startup, each server line waits for its own lookup of a name that times out.
     presetenv RES_OPTIONS "timeout:1 attempts:2"
@@ -31,7 +38,14 @@ def _template(name: str) -> str:
 
 
 def _render_template(template: str, **values: str) -> str:
-    return Template(_template(template)).substitute(values)
+    return Template(_template(template)).substitute(TIMEOUTS, **values)
+
+
+def _render_slow_reads(template: str, **values: str) -> str:
+    return "".join(
+        _render_template(template, timeout=str(timeout), paths=paths, **values)
+        for timeout, paths in time_budgets.paths_by_timeout().items()
+    )
 
 
 def node_addresses(config: Config, given: Sequence[str]) -> list[str]:
@@ -136,6 +150,7 @@ def nginx(options: Options, given: tuple[str, ...], resolvers: list[str]) -> Non
         name_notice=NGINX_NAME_NOTICE if resolves_once else "",
         servers=_nginx_servers("hexhub", addresses, resolvers),
         health_servers=_nginx_servers("hexhub_health", addresses, resolvers),
+        slow_reads=_render_slow_reads("nginx_slow"),
         names=" ".join(hosts),
         listeners="\n".join(f"    listen {port} ssl;" for port in ports),
         certificate=f"{TLS}/{name}.pem",
@@ -177,7 +192,13 @@ def caddy(options: Options, given: tuple[str, ...], tls_internal: bool) -> None:
     )
     tls = "\ttls internal\n" if tls_internal else ""
     text = _render_template(
-        "caddy", name=name, servers=servers, tls=tls, retry_snippet=snippet, retry=retry
+        "caddy",
+        name=name,
+        servers=servers,
+        tls=tls,
+        retry_snippet=snippet,
+        retry=retry,
+        slow_reads=_render_slow_reads("caddy_slow", servers=servers),
     )
     click.echo(text, nl=False)
 
@@ -207,6 +228,7 @@ def haproxy(options: Options, given: tuple[str, ...]) -> None:
             "pool": pool,
             "other_requests": f"    use_backend {pool}writes\n",
         }
+    routing["slow_paths"] = "|".join(time_budgets.paths_by_timeout().values())
     text = _render_template("haproxy", certificate=f"{TLS}/{_host(config)}.pem", **routing)
     click.echo(text + "\n".join(sections), nl=False)
 
@@ -225,6 +247,11 @@ def _haproxy_backends(addresses: Sequence[str], pool: str, name_options: str) ->
     return _render_template(
         "haproxy_backends",
         pool=pool,
+        longer_timeouts="\n".join(
+            f"    http-request set-timeout server {timeout}s if {{ path_reg '{paths}' }}"
+            for timeout, paths in time_budgets.paths_by_timeout().items()
+            if timeout > time_budgets.REQUEST_S
+        ),
         servers=servers("{name} {address}"),
         ready_servers=servers("{name} {address} track {pool}writes/{name}"),
         backup_servers=servers("{name}-degraded {address} track {pool}reads/{name} backup"),

@@ -12,12 +12,13 @@ from cachetools import LRUCache
 
 from cluster import ClusterError
 from hexhub.errors import HubError, Unavailable
+from hexhub.formats import time_budgets
 from hexhub.storage.local import translate_write_error
 
 T = TypeVar("T")
 
-CLIENT_WAIT_S = 45.0
-"""Below the usual timeout of a load balancer."""
+CLIENT_WAIT_S = time_budgets.SOURCES.wait_s * 3 / 4
+"""The rest of the budget is for finding the download, or for serving the stored copy instead."""
 PENDING_MAX = 100
 FAILED_FOR = timedelta(seconds=10)
 

@@ -240,7 +240,7 @@ defmodule HexHub.Install do
 
       {:ok, {{_, status, _}, _, body}} ->
         limit = if body =~ "still being fetched", do: @attempts_while_fetching, else: @attempts
-        if status != 503 or attempt >= limit, do: raise("status #{status}: #{String.trim(body)}")
+        if status not in 503..504 or attempt >= limit, do: raise("status #{status}: #{String.trim(body)}")
         Process.sleep(2000)
         get!(path, attempt + 1)
 

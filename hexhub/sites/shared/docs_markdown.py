@@ -6,6 +6,7 @@ import asyncio
 import hashlib
 
 from hexhub.errors import NotFound, Unavailable
+from hexhub.formats import time_budgets
 from hexhub.http.call import Call
 from hexhub.sandbox.rendering import docs_entries, docs_text
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
@@ -15,7 +16,7 @@ from hexhub.storage.unpacked import Pack
 
 READ_MAX = 8_000_000
 """The maximum page size in bytes."""
-TIMEOUT_S = 20.0
+TIMEOUT_S = time_budgets.DOCS_MARKDOWN.wait_s
 
 
 async def read_page(

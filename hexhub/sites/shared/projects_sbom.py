@@ -18,7 +18,7 @@ from hexhub.domain.core import provenance
 from hexhub.domain.operations import upstreams
 from hexhub.domain.projects import lock_findings
 from hexhub.errors import HubError, Invalid
-from hexhub.formats import git_names, sbom
+from hexhub.formats import git_names, sbom, time_budgets
 from hexhub.formats.lockfile import ExternalDependency, LockedRelease
 from hexhub.formats.sbom import CYCLONEDX_VERSIONS, Bill, Component
 from hexhub.http.call import Call
@@ -30,7 +30,7 @@ from hexhub.sites.shared import projects_locks, visibility
 
 FORMATS = ("cyclonedx", "spdx")
 CONCURRENCY = 8
-LICENSES_DEADLINE_S = 15.0
+LICENSES_DEADLINE_S = time_budgets.SBOM.wait_s
 """Licenses that take longer to read are reported as unknown."""
 URL_LENGTH_MAX = 2_000
 SCP_URL = re.compile(r"(?:[^@/]++@)?([\w.-]++):(?!//)/?(.+)")

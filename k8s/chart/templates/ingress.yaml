@@ -12,6 +12,10 @@ metadata:
 {{- if and $limit (not (hasKey $annotations $bodySize)) }}
 {{- $_ := set $annotations $bodySize $limit }}
 {{- end }}
+{{- $readTimeout := "nginx.ingress.kubernetes.io/proxy-read-timeout" }}
+{{- if not (hasKey $annotations $readTimeout) }}
+{{- $_ := set $annotations $readTimeout (include "hexhub.readTimeout" .) }}
+{{- end }}
 {{- with $annotations }}
   annotations: {{ include "hexhub.annotations" . }}
 {{- end }}
