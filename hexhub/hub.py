@@ -276,6 +276,7 @@ class Hub:
     """Proxy for external README images."""
     retry_after: RetryAfter
     url: str
+    alternate_urls: tuple[str, ...] = ()
     docs_host: str | None = None
     """The separate documentation host, with an optional port."""
     access_settings: AccessSettings = field(default_factory=AccessSettings)

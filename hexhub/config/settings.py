@@ -184,6 +184,13 @@ class Config:
         shown="https://PHX_HOST, else http://localhost:PORT (https with TLS_CERT)",
         bare=False,
     )
+    alternate_urls: tuple[str, ...] = _setting(
+        v.base_urls,
+        (),
+        "Other base URLs at which clients are set up to use this node, such as a replica pool's",
+        scope="node",
+        bare=False,
+    )
     docs_host: str | None = _setting(
         v.host_and_port, None, "Separate host name for hosted documentation", scope="cluster"
     )

@@ -266,6 +266,11 @@ def base_url(value: str) -> str:
     return url
 
 
+def base_urls(value: str) -> tuple[str, ...]:
+    """Parse a list of URLs without a path."""
+    return tuple(map(base_url, _items(value)))
+
+
 def smtp_url(value: str) -> Secret:
     """Validate an `smtp://` or `smtps://` URL. It is a secret because it may hold credentials."""
     try:

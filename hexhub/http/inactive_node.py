@@ -28,12 +28,13 @@ ALLOWED_ON_COPY = frozenset(
         "/api/oauth/token",
         "/oauth/device_authorization",
         "/oauth/token",
-        # Reads that use POST.
+        # Reads that have a body.
         "/mcp",
         "/mcp/oauth",
         "/check",
         "/api/check",
         "/git/{repository}/{name}/git-upload-pack",
+        "/sources/-/gitconfig",
         "/sources/{location*}",
         f"{ADMIN_API}/mirror/verify",
         f"{ADMIN_API}/storage/verify",

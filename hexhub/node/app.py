@@ -305,6 +305,7 @@ async def open_hub(
             retry_after=RetryAfter(),
             limits=Limits(store, config.rate_limits, proxies=config.behind_proxy),
             url=config.url,
+            alternate_urls=config.alternate_urls,
             docs_host=config.docs_host,
             offline=config.offline,
             replica_max_stale_s=config.replica_max_stale,

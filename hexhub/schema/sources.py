@@ -42,6 +42,7 @@ class SourceRepository(Record, kw_only=True):
     is a digest of the origin's refs at `fetched_at`. `id` changes when it is evicted and fetched
     again. `without_suffix` records that a project spells its URL without `.git`. A repository that
     is stored without its history has `shallow`, the object that lists its commits.
+    `inaccessible_since` is set while the origin reports it as private or deleted.
     """
 
     location: str
@@ -55,3 +56,4 @@ class SourceRepository(Record, kw_only=True):
     listing: bytes = b""
     without_suffix: bool = False
     fetched_at: datetime
+    inaccessible_since: datetime | None = None

@@ -14,6 +14,7 @@ from hexhub.domain.operations import upstreams
 from hexhub.errors import HubError, Unauthenticated
 from hexhub.http import auth, negotiation, responses
 from hexhub.http.call import Call
+from hexhub.http.client_url import client_url
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.schema import PUBLIC
 from hexhub.snippets import setup_script
@@ -36,7 +37,9 @@ routes = Routes(_with_text_errors)
 async def script(call: Call) -> StreamResponse:
     """Serve the script. It contains only the hub's URL and public key."""
     return Response(
-        text=setup_script.render(call.hub.url, call.hub.keys.public_key_pem.decode()),
+        text=setup_script.render(
+            call.hub.url, call.hub.keys.public_key_pem.decode(), client_url(call)
+        ),
         headers={"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"},
     )
 

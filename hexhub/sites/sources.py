@@ -14,7 +14,7 @@ from cluster import ClusterError, View
 from hexhub.derived import invalidation, table_scans
 from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.accounts.viewers import Viewer
-from hexhub.domain.operations.sources import NotAllowed, require_allowed
+from hexhub.domain.operations.sources import NotAllowed, inaccessible_repositories, require_allowed
 from hexhub.errors import (
     BadRequest,
     Forbidden,
@@ -24,13 +24,14 @@ from hexhub.errors import (
     Unauthenticated,
     Unreachable,
 )
-from hexhub.formats import build_downloads, git_protocol, outbound_url
+from hexhub.formats import build_downloads, git_protocol, outbound_url, time_budgets
 from hexhub.formats.build_downloads import DownloadPlan
 from hexhub.formats.lockfile import Lock
 from hexhub.formats.outbound_url import OutboundUrl
 from hexhub.formats.rate_limits import READ
 from hexhub.http import auth, blobs, bodies, responses
 from hexhub.http.call import Call
+from hexhub.http.client_url import client_url
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.mirror.sources import git_settings
@@ -47,6 +48,11 @@ ANYONE = Access("anyone")
 
 LIST_REFS, UPLOAD_PACK = "/info/refs", "/git-upload-pack"
 LFS = ".git/info/lfs/"
+STALE = "-/STALE-COPY-of-a-private-or-deleted-repository/"
+"""Git prints the target of a redirect as a warning. A fetch without new commits has no other
+way to show a message."""
+STALE_SCHEMA = 5
+"""Older members do not serve that path."""
 CATCH_UP_S = 1.0
 LOCKED_REPOSITORIES_MAX = 50
 CACHED_FOR_S = 3600
@@ -64,9 +70,12 @@ async def _pipeline(call: Call, handler: Handler) -> StreamResponse:
     try:
         if call.route.allow is READER:
             await _authorize(call)
-        return await handler(call)
+        async with asyncio.timeout(time_budgets.SOURCES.wait_s):
+            return await handler(call)
     except (HubError, ClusterError) as error:
         return responses.error_text(call, error)
+    except TimeoutError:
+        return responses.error_text(call, StillFetching())
 
 
 async def _authorize(call: Call) -> None:
@@ -101,7 +110,7 @@ def _parse(location: str) -> OutboundUrl:
 @routes.get("/sources/{location*}", allow=READER)
 async def download(call: Call) -> StreamResponse:
     """Serve a file, or list the refs of a Git repository."""
-    location = call.path["location"]
+    location = call.path["location"].removeprefix(STALE)
     if LFS in location:
         return await _redirect_lfs(call, location)
     if location.endswith(LIST_REFS):
@@ -137,7 +146,15 @@ async def _list_refs(call: Call, url: OutboundUrl) -> StreamResponse:
     try:
         if service == "git-receive-pack":
             raise Forbidden("This mirror is read-only. Push to the origin.")
-        return await _git_response(call, await repositories.get(url), None)
+        row = await repositories.get(url)
+        is_warned = call.path["location"].startswith(STALE)
+        if (
+            row.inaccessible_since
+            and not is_warned
+            and call.hub.store.schema_number >= STALE_SCHEMA
+        ):
+            return _redirect(302, f"/sources/{STALE}{url.location}{LIST_REFS}?service={service}")
+        return await _git_response(call, row, None)
     except NeedsCredentials:
         # Also without a rule, because a client's settings outlast the repository's eviction.
         return await _redirect_to_origin(call, 302, url, LIST_REFS)
@@ -162,7 +179,8 @@ def _redirect(status: int, target: str) -> Response:
 @routes.post("/sources/{location*}", allow=READER)
 async def upload_pack(call: Call) -> StreamResponse:
     """Send the objects of a Git repository."""
-    location, repositories = call.path["location"], call.hub.sources.repositories
+    location = call.path["location"].removeprefix(STALE)
+    repositories = call.hub.sources.repositories
     if LFS in location:
         return await _redirect_lfs(call, location)
     if not location.endswith(UPLOAD_PACK):
@@ -221,8 +239,20 @@ async def git_configuration(call: Call) -> StreamResponse:
     urls = await table_scans.read_in_thread(call.hub.store, git_settings.rewritten_urls)
     notes = "".join(f"# {each}\n" for each in dict.fromkeys(reasons.values()) if each)
     locked = {text: why is None for text, why in reasons.items()}
-    rules = await asyncio.to_thread(git_settings.render, call.hub.url, urls, locked, body or b"")
-    return _text(notes + rules)
+    rules = await asyncio.to_thread(
+        git_settings.render, client_url(call), urls, locked, body or b""
+    )
+    return _text(await _stale_warnings(call, locked) + notes + rules)
+
+
+async def _stale_warnings(call: Call, locked: dict[str, bool]) -> str:
+    """Return a comment for each locked repository that is served stale. The setup script prints it."""
+    served = {outbound_url.parse(text).without_git().location for text in locked if locked[text]}
+    return "".join(
+        f"# warning: {row.url} is now private or deleted. The hub serves its last public state.\n"
+        for row in await table_scans.read_in_thread(call.hub.store, inaccessible_repositories)
+        if row.location in served
+    )
 
 
 def _locked_repositories(
@@ -303,7 +333,7 @@ def _installer() -> str:
 @routes.get("/sources/-/install.exs", allow=ANYONE)
 async def installer(call: Call) -> StreamResponse:
     """Serve the Elixir script that installs a project's NIFs and tools."""
-    literal = json.dumps(call.hub.url).replace("#", "\\#")
+    literal = json.dumps(client_url(call)).replace("#", "\\#")
     return _text(_installer().replace('"HUB_URL"', literal))
 
 

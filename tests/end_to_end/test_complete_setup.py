@@ -54,7 +54,7 @@ def selector(*organizations):
 class Lab:
     """A hub with an upstream, two organizations and a vendor, and a member who reads /setup."""
 
-    def __init__(self, stack, folder, version, anonymous_read, extra_packages=()):
+    def __init__(self, stack, folder, version, anonymous_read, extra_packages=(), **own):
         self.folder, self.version = folder, version
         self.hex = hex_clients.require(version)
         self.builds = Builds(hex_home=self.hex.home)
@@ -70,7 +70,8 @@ class Lab:
         upstream.files |= self.builds.files
         (folder / "upstream.pem").write_bytes(PEM)
         settings = mirroring(stack.enter_context(upstream.build().serve()), folder / "upstream.pem")
-        self.node = node = RunningNode(folder, settings | {"ANONYMOUS_READ": anonymous_read})
+        self.settings = settings | {"ANONYMOUS_READ": anonymous_read} | own
+        self.node = node = RunningNode(folder, self.settings)
         stack.callback(node.stop)
         node.create_user("mara")
         publisher = node.create_key("mara", "api")
@@ -130,9 +131,9 @@ class Lab:
 
 
 @contextmanager
-def running_lab(*arguments):
+def running_lab(*arguments, **settings):
     with ExitStack() as stack:
-        lab = Lab(stack, *arguments)
+        lab = Lab(stack, *arguments, **settings)
         yield lab
         assert lab.outside.requests == []
         assert "Traceback" not in lab.node.log_text()

@@ -43,11 +43,16 @@ def has_sources(options: Options) -> bool:
 
 
 def check_git(options: Options) -> Iterator[Finding]:
-    """Report a node that has allowed sources, but not the git program."""
+    """Report a missing git program, and mirrored repositories that can no longer be updated."""
     status = _status(options)
     if status["sources"] and not status["git_installed"]:
         problem = "git is not installed, so this node cannot serve Git dependencies"
         yield Finding("sources", "bad", problem, "install git on every node")
+    for each in status.get("inaccessible", ()):
+        url, day = each["url"], each["since"][:10]
+        problem = f"{url} is private or deleted since {day}: the hub serves its last public state"
+        remedy = f"if it is private, or no project locks it: hexhub mirror source evict {url}"
+        yield Finding("sources", "note", problem, remedy)
 
 
 def parse_tools(given: Iterable[str]) -> dict[str, list[str]]:

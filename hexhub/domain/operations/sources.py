@@ -137,6 +137,19 @@ def record_repository(
     return True
 
 
+def record_access(tx: Transaction, location: str, inaccessible_since: datetime | None) -> None:
+    """Record that the origin has begun to refuse a stored repository, or serves it again."""
+    row = tx.get(SourceRepository, location)
+    if row is not None and bool(row.inaccessible_since) != bool(inaccessible_since):
+        tx.put(msgspec.structs.replace(row, inaccessible_since=inaccessible_since))
+
+
+def inaccessible_repositories(view: View) -> list[SourceRepository]:
+    """Return the served repositories that may have newer, private commits at their origins."""
+    rows = (row for row in view.scan(SourceRepository) if row.inaccessible_since)
+    return [row for row in rows if find(view, outbound_url.parse(row.url))]
+
+
 def content_below(view: View, table: type[Content], location: str) -> Iterator[Content]:
     """Yield the rows at or below a location."""
     if (row := view.get(table, location)) is not None:

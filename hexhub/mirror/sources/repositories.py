@@ -107,17 +107,21 @@ class SourceRepositories:
         row = self.cached(url)
         if row is None:
             return await self.refresh(url)
-        key = (row.location, None)
-        with suppress(HubError, ClusterError):
+        with suppress(HubError, ClusterError, TimeoutError):
             self._origins.require_online()
-            # A refresh that is already running may have listed the refs before the caller's push.
-            for _ in range(2 if self.downloads.is_running(key) else 1):
-                task = self.downloads.start(key, lambda: self._refresh(url, None))
-                await asyncio.wait([task], timeout=self._settings.effective.wait_s)
-                if not task.done() and row.location not in self._changed:
-                    break
-                row = await downloads.result_of(task)
-        return row
+            async with asyncio.timeout(downloads.CLIENT_WAIT_S):
+                await self._revalidate(url, row.location)
+        return self.cached(url) or row
+
+    async def _revalidate(self, url: OutboundUrl, location: str) -> None:
+        key = (location, None)
+        # A refresh that is already running may have listed the refs before the caller's push.
+        for _ in range(2 if self.downloads.is_running(key) else 1):
+            task = self.downloads.start(key, lambda: self._refresh(url, None))
+            await asyncio.wait([task], timeout=self._settings.effective.wait_s)
+            if not task.done() and location not in self._changed:
+                return
+            await downloads.result_of(task)
 
     async def refresh(self, url: OutboundUrl, commit: str | None = None) -> SourceRepository:
         """Fetch the origin's branches and tags, and `commit` even if none of them reaches it."""
@@ -156,7 +160,12 @@ class SourceRepositories:
                 if room < HISTORY_MAX:
                     raise
         shallow = before is None or before.shallow is not None
-        return await self._fetch(url, commit, min(room, SIZE_MAX), shallow=shallow)
+        try:
+            return await self._fetch(url, commit, min(room, SIZE_MAX), shallow=shallow)
+        except NotFound:
+            if before is not None and before.inaccessible_since is None and commit is None:
+                await self._store.transact(sources.record_access, before.location, self._now())
+            raise
 
     async def _fetch(
         self, url: OutboundUrl, commit: str | None, size_max: int, *, shallow: bool
@@ -166,6 +175,8 @@ class SourceRepositories:
         async with asyncio.timeout(TIME_MAX_S), relay(self._origins, address, size_max) as remote:
             async with self._listings[url.authority], self.copies.staging() as staging:
                 listing = await git_fetch.list_refs(staging, remote)
+            if before is not None and before.inaccessible_since is not None:
+                await self._store.transact(sources.record_access, location, None)
             if before is not None and before.listing == listing.digest and commit is None:
                 return before
             fetch = (
@@ -269,6 +280,7 @@ class SourceRepositories:
             listing=snapshot.listing,
             without_suffix=before.without_suffix if before else url == url.without_git(),
             fetched_at=snapshot.at,
+            inaccessible_since=before.inaccessible_since if before else None,
         )
         return row, indexed
 

@@ -54,12 +54,23 @@ def _url(call: Call) -> OutboundUrl:
 
 
 @routes.get("/sources", allow=READ)
-@Spec(returns="{sources: [{url: str, created_at: time}], git_installed: bool}")
+@Spec(
+    returns="""{sources: [{url: str, created_at: time}], git_installed: bool,
+    inaccessible: [{url: str, since: time}]}"""
+)
 async def list_sources(call: Call) -> object:
-    """List the allowed sources, and whether this node has the git program."""
+    """List the allowed sources, and whether this node has the git program.
+
+    `inaccessible` has the served repositories that their origins report as private or deleted.
+    """
     with call.hub.store.view() as view:
         rows = [_serialize(row) for row in view.scan(AllowedSource)]
-    return {"sources": rows, "git_installed": git_program.is_installed()}
+    stale = await table_scans.read_in_thread(call.hub.store, sources.inaccessible_repositories)
+    return {
+        "sources": rows,
+        "git_installed": git_program.is_installed(),
+        "inaccessible": [{"url": row.url, "since": row.inaccessible_since} for row in stale],
+    }
 
 
 @routes.post("/sources", allow=WRITE)

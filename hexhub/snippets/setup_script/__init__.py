@@ -32,26 +32,31 @@ def profile_name(url: str) -> str:
     return re.sub(r"[^a-z0-9.-]", "_", url.partition("://")[2].lower())
 
 
-def render(url: str, public_key: str) -> str:
-    """Return the script for a hub."""
-    sections = [render_file(f"{name}.erl", url) for name in SECTIONS]
+def render(url: str, public_key: str, client_url: str | None = None) -> str:
+    """Return the script for a hub. Its profile sends requests to `client_url`, if given."""
+    sections = [render_file(f"{name}.erl", url, client_url) for name in SECTIONS]
     embedded = [
-        f"%%% FILE {name}\n" + indent(render_file(name, url), "%| ", lambda _: True)
+        f"%%% FILE {name}\n" + indent(render_file(name, url, client_url), "%| ", lambda _: True)
         for name in EMBEDDED
     ]
     return "\n".join([*sections, *embedded, "%%% END\n"]).replace("@PUBLIC_KEY@", public_key)
 
 
-def render_file(name: str, url: str) -> str:
+def render_file(name: str, url: str, client_url: str | None = None) -> str:
     """Return one source file with a hub's values."""
     values = {
-        "URL": re.sub(r'["\\]', r"\\\g<0>", url),
+        "URL": _escape(client_url or url),
+        "PUBLIC_URL": _escape(url),
         "NAME": profile_name(url),
         "CLIENT_ID": oauth_clients.SETUP.client_id,
         "GIT_LOGIN": git_names.NETRC_LOGIN,
         "STRAY_VARIABLES": " ".join(STRAY_VARIABLES),
     }
     return re.sub(r"@([A-Z_]+)@", lambda match: values.get(match[1], match[0]), _read(name))
+
+
+def _escape(url: str) -> str:
+    return re.sub(r'["\\]', r"\\\g<0>", url)
 
 
 @cache

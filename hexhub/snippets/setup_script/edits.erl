@@ -1,6 +1,6 @@
 %%% The lines that select the profile in a project
 
--define(PIN, "hex: [api_url: \"" ?HUB "/api\"],").
+-define(PIN, "hex: [api_url: \"" ?PUBLIC_URL "/api\"],").
 
 offer_selectors(Names, #{organizations := Organizations}, Options) ->
     %% Any user can add you to an organization, so several are never listed by default.
@@ -44,7 +44,7 @@ with_line_endings(Original, Content) ->
 edits(#{tool := mix, file := File, selector := Config} = Project, _) ->
     Selector = embedded("selector.exs"),
     Current = case read(Config) of <<>> -> "import Config"; Text -> trim_end(Text) end,
-    IsPinned = matches(code(File), "api_url:\\s*\"\\Q" ?HUB "/api\\E"),
+    IsPinned = matches(code(File), "api_url:\\s*\"\\Q" ?PUBLIC_URL "/api\\E"),
     [{Config, Selector, [Current, "\n\n", Selector]} || not has_selector(Project)] ++
         [{File, "# In the project function\n" ?PIN, pin_api_url(read(File))} || not IsPinned];
 edits(#{tool := rebar3, file := File, selector := Script} = Project, Names) ->

@@ -5,7 +5,9 @@
 %% It contacts only the hub, and changes your other configuration only with your consent.
 -mode(interpret).
 
+%% Requests go to HUB, which can be a read replica. Projects always name PUBLIC_URL.
 -define(HUB, "@URL@").
+-define(PUBLIC_URL, "@PUBLIC_URL@").
 -define(NAME, "@NAME@").
 -define(PUBLIC_KEY, <<"@PUBLIC_KEY@">>).
 -define(USAGE, "Usage: escript hexhub-setup [COMMAND] [OPTIONS]
@@ -116,7 +118,8 @@ prepare_profile(Names, Dir, Options) ->
                 {false, _} -> maps:get(default_organizations, Old)
             end,
         New = maps:merge(Old, maps:merge(Credential, Access)),
-        {Old, New#{public_key := ?PUBLIC_KEY, authorities := Authorities, default_organizations := Default}}
+        {Old, New#{url := ?HUB, public_key := ?PUBLIC_KEY, authorities := Authorities,
+                   default_organizations := Default}}
     catch
         throw:Failure ->
             maps:get(key, Credential) == maps:get(key, Old) orelse revoke_if_issued(Credential),

@@ -28,7 +28,8 @@ has_old_mix_setup(Config) ->
 
 has_old_rebar3_setup() ->
     Script = read(personal_rebar3("rebar.config.script")),
-    matches(Script, "(?m)^%% HexHub setup") andalso matches(Script, "\\Q\"" ?HUB "/repo\"\\E").
+    matches(Script, "(?m)^%% HexHub setup") andalso
+        binary:match(Script, [<<"\"" ?HUB "/repo\"">>, <<"\"" ?PUBLIC_URL "/repo\"">>]) /= nomatch.
 
 report_old_setup(Dir) ->
     has_old_rebar3_setup() andalso

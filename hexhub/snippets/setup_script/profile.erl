@@ -27,8 +27,8 @@ require_own_directory(Dir) ->
         fail("~ts is not empty, and is not this hub's profile. Choose another directory.", [Dir]).
 
 read_profile(Dir) ->
-    Empty = #{name => ?NAME, key => nil, issued => false, public_key => ?PUBLIC_KEY, authorities => [],
-              organizations => [], vendors => [], default_organizations => []},
+    Empty = #{name => ?NAME, url => ?HUB, key => nil, issued => false, public_key => ?PUBLIC_KEY,
+              authorities => [], organizations => [], vendors => [], default_organizations => []},
     hd([maps:merge(Empty, Stored) || #{} = Stored <- terms_or_empty(path(Dir, ?STATE))] ++ [Empty]).
 
 require_profile(Dir) ->
@@ -59,6 +59,7 @@ write_profile(Dir, Old, #{authorities := Authorities} = New) ->
     write(path(Dir, ?REBAR3_CONFIG "rebar.config.script"), embedded("rebar.config.script")),
     Rebar3 = path(Dir, ?REBAR3_CONFIG "rebar.config"),
     filelib:is_regular(Rebar3) orelse write(Rebar3, "%% Your rebar3 settings for this hub only.\n"),
+    Dir == default_directory() orelse write(path(Dir, ?NAME ".hub"), "Identifies the hub to selectors.\n"),
     write(path(Dir, "env.sh"), shell_environment(Dir)),
     [write(path(Dir, Name), embedded(Name)) || Name <- ["select.script", "select.exs"]].
 
@@ -79,13 +80,23 @@ hex_config(Current, #{key := OldKey} = Old, #{key := Key} = New) ->
     Replaced = maps:merge(hex_repositories(Old), Managed),
     Added = maps:filter(fun(Name, Entry) ->
         Name /= <<"hexpm">> andalso (is_elsewhere(Entry) orelse not is_map_key(Name, Replaced))
-    end, repositories(Current)),
+    end, maps:map(fun(_, Entry) -> move_entry(Entry, Old, New) end, repositories(Current))),
     Updated = maps:map(fun(_, Entry) -> update_entry(Entry, Old, New) end, Added),
     %% `api_key` would override a sign-in that the user added for publishing.
-    Retained = without([api_url, '$repos', mirror_url, trusted_mirror_url], Current) -- [{api_key, OldKey}],
+    Retained = without([api_url, '$hexhub', '$repos', mirror_url, trusted_mirror_url], Current) -- [{api_key, OldKey}],
     NeedsKey = maps:get(reads_api, New) andalso without([api_key | ?SIGN_IN], Retained) == Retained,
-    [{api_url, <<?HUB "/api">>}, {'$repos', maps:merge(Managed, Updated)}] ++
+    %% A project's selector looks for the public URL.
+    [{'$hexhub', <<?PUBLIC_URL "/repo">>} || ?HUB /= ?PUBLIC_URL] ++
+        [{api_url, <<?HUB "/api">>}, {'$repos', maps:merge(Managed, Updated)}] ++
         [{api_key, Key} || NeedsKey] ++ Retained.
+
+move_entry(#{url := Url} = Entry, #{url := From}, #{url := To}) when is_binary(Url) ->
+    case string:prefix(Url, From ++ "/") of
+        nomatch -> Entry;
+        Path -> Entry#{url := utf8([To, "/", Path])}
+    end;
+move_entry(Entry, _, _) ->
+    Entry.
 
 update_entry(Entry, #{key := OldKey, public_key := OldPem}, #{key := Key, public_key := Pem}) ->
     Elsewhere = is_elsewhere(Entry),
@@ -96,9 +107,9 @@ update_entry(Entry, #{key := OldKey, public_key := OldPem}, #{key := Key, public
         (_, Value) -> Value
     end, Entry).
 
-hex_repositories(#{key := Key, public_key := Pem, organizations := Organizations, vendors := Vendors}) ->
+hex_repositories(#{url := Url, key := Key, public_key := Pem, organizations := Organizations, vendors := Vendors}) ->
     Entry = fun(Path, PublicKey) ->
-        #{url => utf8([?HUB | Path]), public_key => PublicKey, auth_key => Key, oauth_exchange => false}
+        #{url => utf8([Url | Path]), public_key => PublicKey, auth_key => Key, oauth_exchange => false}
     end,
     %% For `organization:`, Hex 2.6 sends only a token. The hub accepts a key in its place.
     Token = #{oauth_token => #{access_token => Key, expires_at => 4102444800}},
@@ -115,8 +126,10 @@ repositories(HexConfig) ->
 is_elsewhere(Entry) ->
     is_binary(maps:get(url, Entry, nil)) andalso not is_on_hub(Entry).
 
-is_on_hub(#{url := Url}) when is_binary(Url) -> string:prefix([Url, "/"], ?HUB "/") /= nomatch;
-is_on_hub(_) -> false.
+is_on_hub(#{url := Url}) when is_binary(Url) ->
+    lists:any(fun(Base) -> string:prefix([Url, "/"], Base ++ "/") /= nomatch end, [?HUB, ?PUBLIC_URL]);
+is_on_hub(_) ->
+    false.
 
 profile_problems(Dir, #{key := Key, public_key := Pem}) ->
     Config = terms(path(Dir, "hex.config")),
@@ -145,7 +158,7 @@ remove_credentials(Dir, Old) ->
 %% In this order, an interrupted run leaves the profile unselected, and can be repeated.
 delete_profile(Dir) ->
     Last = [?STATE, "hexhub-setup"],
-    First = ["select.exs", "select.script", "env.sh", "hex.config", ?REBAR3_CONFIG "hex.config"],
+    First = ["select.exs", "select.script", "env.sh", ?NAME ".hub", "hex.config", ?REBAR3_CONFIG "hex.config"],
     [delete(path(Dir, Name)) || Name <- First ++ (list(Dir) -- Last) ++ Last],
     _ = file:del_dir(Dir),
     _ = file:del_dir(filename:dirname(default_directory())).
@@ -158,15 +171,18 @@ variables(Dir) ->
      | [{"HEX_CACERTS_PATH", File} || File <- [path(Dir, "cacerts.pem")], filelib:is_regular(File)]].
 
 shell_environment(Dir) ->
-    native(["# Selects this profile for every project. HEX_API_KEY belongs to the previous HEX_API_URL.\n"
-            "[ \"${HEX_API_URL:-}\" = ", quote(?HUB "/api"), " ] || unset HEX_API_KEY\n"
+    native(["# Selects this profile for every project. HEX_API_KEY belongs to the previous HEX_API_URL.\n",
+            [["[ \"${HEX_API_URL:-}\" = ", quote(Url), " ] || "] || Url <- api_urls()], "unset HEX_API_KEY\n"
             "unset " ?STRAY_VARIABLES "\n",
             [["export ", Name, "=", quote(Value), "\n"] || {Name, Value} <- variables(Dir)],
             "command -v rebar3 >/dev/null || export PATH=\"$PATH:$HEX_HOME/bin\"\n"]).
 
 stray_variables() ->
     [Name || Name <- string:lexemes(?STRAY_VARIABLES, " "), os:getenv(Name) /= false] ++
-        ["HEX_API_KEY" || os:getenv("HEX_API_KEY") /= false, os:getenv("HEX_API_URL") /= ?HUB "/api"].
+        ["HEX_API_KEY" || os:getenv("HEX_API_KEY") /= false, not lists:member(os:getenv("HEX_API_URL"), api_urls())].
+
+api_urls() ->
+    lists:usort([?HUB "/api", ?PUBLIC_URL "/api"]).
 
 is_machine_wide(Dir) ->
     lists:all(fun(Name) -> same_file(os:getenv(Name, ""), Dir) end, ["HEX_HOME", "REBAR_GLOBAL_CONFIG_DIR"]).

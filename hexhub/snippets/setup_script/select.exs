@@ -10,7 +10,7 @@ stored =
   end
 
 # Organizations inherit the URL of hexpm, and a mirror replaces it. Either would receive the key.
-if stored[:"$repos"]["hexpm"][:url] != "@URL@/repo",
+if stored[:"$repos"]["hexpm"][:url] != System.fetch_env!("HEX_CDN"),
   do: Mix.raise("The hexpm repository of the HexHub profile does not name the hub. #{repair}")
 
 for name <- [:mirror_url, :trusted_mirror_url] do

@@ -5,6 +5,6 @@ hub_profile = Path.expand("~/.hexhub/@NAME@/select.exs")
 cond do
   System.get_env("HUB_PROFILE") == "off" -> :ok
   File.exists?(hub_profile) -> Code.eval_file(hub_profile)
-  to_string(hex_config) =~ ~s("@URL@/repo") -> :ok
-  true -> Mix.raise("Set up this machine first: @URL@/setup")
+  to_string(hex_config) =~ ~s("@PUBLIC_URL@/repo") -> :ok
+  true -> Mix.raise("Set up this machine first: @PUBLIC_URL@/setup")
 end

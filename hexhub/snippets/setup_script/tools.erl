@@ -68,9 +68,12 @@ git_settings(Dir, Tool, Key) ->
             [] -> request(get, Path, Key, none);
             [Lock | _] -> request(put, Path, Key, {"application/octet-stream", read(Lock)})
         end,
+    Settings = successful_body(Path, Response),
+    %% mix and rebar3 hide Git's own warnings.
+    [warn("warning: ~ts", [Text]) || <<"# warning: ", Text/binary>> <- binary:split(Settings, <<"\n">>, [global])],
     %% Git would send a header to the target of a redirect too. The empty value resets the user's
     %% helpers, which would store the key.
-    [successful_body(Path, Response),
+    [Settings,
      "\n[credential \"" ?HUB "\"]\nhelper =\nhelper = \"!f() { echo username=@GIT_LOGIN@; echo password=$HUB_KEY; }; f\"\n",
      [native(["[http \"" ?HUB "\"]\nsslCAInfo = \"", File, "\"\n"]) || {"HEX_CACERTS_PATH", File} <- variables(Dir)]].
 

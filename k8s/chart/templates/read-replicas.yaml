@@ -8,6 +8,10 @@
 {{- end }}
 {{- $_ := set $pods "storage" (merge (deepCopy ($own.storage | default dict)) .Values.storage) }}
 {{- $_ := set $pods "environment" (set (deepCopy ($own.settings | default dict)) "CLUSTER_ROLE" "replica") }}
+{{- if not (or (hasKey $pods.environment "HEXHUB_ALTERNATE_URLS") (hasKey (.Values.settings | default dict) "HEXHUB_ALTERNATE_URLS")) }}
+{{- $urls := printf "http://%[1]s,http://%[1]s.%[2]s,http://%[1]s.%[2]s.svc,http://%[1]s.%[2]s.svc.cluster.local" $name .Release.Namespace }}
+{{- $_ := set $pods.environment "HEXHUB_ALTERNATE_URLS" $urls }}
+{{- end }}
 # Read replicas have their own name label. The voters' selectors, one of which is immutable, match
 # on that label alone and must not select replicas.
 {{ include "hexhub.statefulSet" (dict "Values" .Values "Release" .Release "Chart" .Chart "pods" $pods) }}

@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.hexhub.mirror.sources.world import with_source
+
 
 async def test_repository_uses_its_origin_until_the_hub_has_the_locked_commit(world):
     origin, url = world.origin.repository("acme/lib"), f"{world.origin.url}/acme/lib.git"
@@ -78,3 +80,20 @@ async def test_no_rule_holds_a_password_or_drops_credentials(world, credentials,
     assert await world.git("ls-remote", "--get-url", f"{url}-pro.git") == f"{url}-pro.git"
     settings = (world.folder / ".gitconfig").read_text()
     assert (f"{credentials}@" in settings, "remove the credentials" in settings) == (False, True)
+
+
+async def test_generated_files_name_a_host_only_if_the_operator_listed_it(tmp_path):
+    listed = "https://replica.test, http://10.1.0.1:4000/"
+    async with with_source(tmp_path, hexhub_alternate_urls=listed) as world:
+        for host, expected in {
+            "Replica.test:443": "https://replica.test",
+            "10.1.0.1:4000": "http://10.1.0.1:4000",
+            "10.1.0.1": world.hub.url,
+            "replica.test.example.org": world.hub.url,
+        }.items():
+            for path, text in {
+                "/sources/-/gitconfig": f'[url "{expected}/sources/',
+                "/sources/-/install.exs": f'@hub "{expected}"',
+                "/hexhub-setup": f'-define(HUB, "{expected}")',
+            }.items():
+                assert text in (await world.hub.nobody.get(path, host=host)).body.decode()

@@ -1,6 +1,9 @@
 """While an origin is reachable, Git gives the same results with and without the hub's settings."""
 
 import asyncio
+import os
+import re
+import subprocess
 
 import pytest
 
@@ -208,6 +211,32 @@ async def test_a_closed_hub_relays_without_the_credentials_of_its_client(tmp_pat
         }
         assert b"PACK" in (await mara.post(f"{path}/git-upload-pack", **request)).body
         assert not any("Authorization" in each for each in world.origin.headers)
+
+
+@pytest.mark.parametrize("status", [401, 403, 404, 500])
+async def test_git_and_doctor_warn_while_the_origin_refuses_a_repository(world, status):
+    developer = Developer(world, "lib")
+    await developer.clone(with_hub=True)
+    commit = await developer.git("rev-parse", "HEAD")
+    lock = f'%{{"lib": {{:git, "{developer.url}", "{commit}", []}}}}'.encode()
+
+    async def warnings():
+        command = ["git", "ls-remote", developer.url, "HEAD"]
+        variables = {"HOME": str(world.folder), "PATH": os.environ["PATH"]}
+        listed = await asyncio.to_thread(
+            subprocess.run, command, env=variables, capture_output=True, text=True, check=True
+        )
+        assert commit in listed.stdout
+        settings = await world.hub.nobody.put("/sources/-/gitconfig", data=lock)
+        outputs = (listed.stderr, settings.body.decode(), (await world.node("doctor")).out)
+        return [bool(re.search(r"private.or.deleted", each)) for each in outputs]
+
+    world.origin.statuses["/acme/lib"] = status
+    assert await warnings() == [status != 500] * 3
+
+    world.origin.statuses.clear()
+    world.wait()
+    assert await warnings() == [False] * 3
 
 
 async def test_a_repository_that_becomes_private_goes_to_its_origin_once_evicted(world):
