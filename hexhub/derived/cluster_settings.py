@@ -81,16 +81,17 @@ class ClusterSettings:
     def published(self) -> Published:
         """The known settings of the current members."""
         members = self.members()
+        is_migrated = self._node.store.schema_number >= FIRST_SCHEMA
         rows = {
             name: row
             for name, row in self._stored.items()
-            # A member that was downgraded no longer updates its row.
-            if name in members and not 0 < members[name].schema < FIRST_SCHEMA
+            # Until the migration, a downgraded member runs without updating its row.
+            if name in members and (is_migrated or not 0 < members[name].schema < FIRST_SCHEMA)
         }
         return Published(
             rows=rows | {self.member: self._local.row},
             voters=frozenset(name for name, each in members.items() if not each.replica),
-            inherits=self._node.store.schema_number >= FIRST_SCHEMA,
+            inherits=is_migrated,
         )
 
     def differences(self) -> list[setting_differences.Difference]:

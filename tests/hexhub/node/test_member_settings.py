@@ -1,6 +1,7 @@
 """One of three members differs in each setting that the declarations make members compare."""
 
 import re
+from dataclasses import replace
 
 import msgspec
 import pytest
@@ -229,3 +230,18 @@ async def test_work_runs_on_one_voter_that_has_its_settings(trio):
             await expect(name, member)
         await configure(trio, complete, complete, complete)
         await expect(name, next(each for each in trio if each.hub.node.leading))
+
+
+async def test_a_voter_that_was_last_seen_with_an_older_release_is_inherited_from(
+    trio, monkeypatch
+):
+    """A member can miss a voter's upgrade, and a rejected downgrade also reports its schema."""
+    await configure(trio, {"basic_auth": "false"}, {}, {})
+    hub = trio[2].hub
+    seen = tuple(
+        replace(each, schema=4, reachable=False) if each.name == "hub1" else each
+        for each in hub.node.members()
+    )
+    monkeypatch.setattr(hub.node, "members", lambda: seen)
+    await hub.settings.task().step()
+    assert not hub.basic_auth
