@@ -18,6 +18,8 @@ class Timings:
     """Much longer than the time between a change becoming visible and its notification."""
     last_flush_s: float = 3.0
     """The timeout for writing usage counters at shutdown. The last node to stop has no quorum."""
+    voter_settings_wait_s: float = 6.0
+    """How long a starting member waits for voters that have never published their settings."""
 
     # Sandbox
     inspection_s: float = 0.25

@@ -15,7 +15,7 @@ from typing import Protocol
 import structlog
 
 from cluster import Change, ClusterError, Member, Node
-from hexhub import membership
+from hexhub import empty_node, membership
 from hexhub.clock import Clock
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations import member_settings, setting_differences
@@ -28,6 +28,7 @@ INTERVAL_S = 1.0
 """Bounds the delay after a membership change or a migration. A changed row applies immediately."""
 FILES_INTERVAL_S = 10.0
 PUBLISH_WAIT_S = 3.0
+STARTUP_POLL_S = 0.05
 FIRST_SCHEMA = SCHEMA_OF_RELEASE[member_settings.RELEASE]
 
 
@@ -115,6 +116,38 @@ class ClusterSettings:
         with suppress(ClusterError, TimeoutError):
             async with asyncio.timeout(PUBLISH_WAIT_S):
                 await self._synchronize()
+
+    async def exchange_at_startup(self) -> None:
+        """Publish, and wait for the voters' first rows. A voter that fails only delays the start."""
+        wait_s = self._clock.timings.voter_settings_wait_s
+        # The others wait for the founder's row, so they then know every founding voter too.
+        with suppress(TimeoutError):
+            async with asyncio.timeout(wait_s / 2):
+                while self._awaits_founding_voters():  # noqa: ASYNC110  a join has no event
+                    await asyncio.sleep(STARTUP_POLL_S)
+        await self.try_publish()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(wait_s):
+                while self._unpublished_voters():
+                    await asyncio.sleep(STARTUP_POLL_S)
+                    await self.try_publish()  # those voters may be waiting for this one
+        self._follow_voters()
+        if voters := self._unpublished_voters():
+            structlog.get_logger().warning("starting without some voters' settings", voters=voters)
+
+    def _awaits_founding_voters(self) -> bool:
+        """A new cluster starts with one voter, which the other expected nodes then join."""
+        node = self._node
+        if self._stored or not (node.settings.clustering and node.leading):
+            return False
+        with node.store.view() as view:
+            return len(node.voters()) < node.settings.expect and empty_node.is_unused(view)
+
+    def _unpublished_voters(self) -> list[str]:
+        published = self.published()
+        if not (published.inherits and membership.is_member(self._node)):
+            return []
+        return sorted(published.voters - published.rows.keys())
 
     async def _synchronize(self) -> None:
         self._follow_voters()

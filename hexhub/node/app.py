@@ -324,7 +324,7 @@ async def open_hub(
         if hub.backups is not None:
             state.fences.append(hub.backups.ownership(hub.backup_source()).rule.fence)
         if linked:
-            await hub.settings.try_publish()
+            await hub.settings.exchange_at_startup()
             await StateWatcher(hub, config).check_at_startup()
         await _start_services(stack, config, hub)
         if reloading is not None:
