@@ -69,6 +69,9 @@ def _recheck_candidates(published: Published) -> dict[str, bool]:
         if voters[name]["HEXHUB_OIDC_ISSUER"].text
         and voters[name]["HEXHUB_OIDC_RECHECK"].text != "0"
     }
+    # A deliberate group restricts one node, but a re-check would suspend its outsiders everywhere.
+    deliberate = {name for name in voters if voters[name][REQUIRED_GROUP].deliberate}
+    configured = (configured - deliberate) or configured
     # A voter without the required group would confirm the users who have left it.
     with_group = {
         name for name in configured if derive_effective(published, name)[REQUIRED_GROUP].text
