@@ -7,7 +7,6 @@ This member's own values come from its configuration, so they apply before they 
 from __future__ import annotations
 
 import asyncio
-import math
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from typing import Protocol
@@ -49,7 +48,7 @@ class ClusterSettings:
         self._local = local
         self._clock = clock
         self._apply: Callable[[Mapping[str, EffectiveValue]], None] = lambda inherited: None
-        self._files_read_at = -math.inf
+        self._files_read_at: float | None = None
         self._publishing = asyncio.Lock()
         self._stored = self._read_rows()
         self._followed: Published | None = None
@@ -70,7 +69,7 @@ class ClusterSettings:
         """Use a new configuration. `apply` receives the inherited values, now and on each change."""
         self._local = local
         self._apply = apply
-        self._files_read_at = -math.inf
+        self._files_read_at = None
         self._update_inherited()
         apply(self.inherited)
 
@@ -154,7 +153,7 @@ class ClusterSettings:
         node = self._node
         async with self._publishing:  # an earlier row must not overwrite a later one
             local = self._local
-            if self._clock.monotonic() >= self._files_read_at + FILES_INTERVAL_S:
+            if self._are_files_due():
                 self._files_read_at = self._clock.monotonic()
                 await local.read_files()
             # Only the leader is certain to know a member that has just joined.
@@ -162,6 +161,12 @@ class ClusterSettings:
             is_due = departed or self._stored.get(self.member) != local.row
             if is_due and node.clustered and membership.is_member(node) and node.status().quorum:
                 await node.store.transact(member_settings.publish, local.row, departed)
+
+    def _are_files_due(self) -> bool:
+        if self._files_read_at is None:
+            return True
+        has_peers = len(self._node.members()) > 1
+        return has_peers and self._clock.monotonic() >= self._files_read_at + FILES_INTERVAL_S
 
     def _read_rows(self) -> dict[str, MemberSettings]:
         with self._node.store.view() as view:

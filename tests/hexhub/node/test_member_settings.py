@@ -8,6 +8,7 @@ import pytest
 
 from hexhub.cli.diagnostics.checks_settings import settings_findings
 from hexhub.config import values
+from hexhub.derived.cluster_settings import FILES_INTERVAL_S
 from hexhub.domain.operations import member_settings
 from hexhub.formats.strictness import INHERITED
 from hexhub.node import background_tasks
@@ -245,3 +246,12 @@ async def test_a_voter_that_was_last_seen_with_an_older_release_is_inherited_fro
     monkeypatch.setattr(hub.node, "members", lambda: seen)
     await hub.settings.task().step()
     assert not hub.basic_auth
+
+
+async def test_a_file_that_changes_without_a_reload_is_compared(trio):
+    await configure(trio, *({"apply": other_value("apply", each)} for each in trio))
+    (trio[1].folder / "apply").write_text("organizations: {}")
+    trio[1].clock.advance(FILES_INTERVAL_S)
+    await trio[1].hub.settings.task().step()
+    await configure(trio, None, None, None)
+    assert reported(trio, "HEXHUB_APPLY") == {"conflict": ["hub2"]}

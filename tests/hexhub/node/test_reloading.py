@@ -199,3 +199,16 @@ async def test_settings_that_are_wrong_change_nothing(tmp_path: Path) -> None:
     with pytest.raises(CannotStart, match="sent unencrypted"):
         await reloading.reload()
     assert reloading.config == before
+
+
+async def test_a_single_node_digests_its_files_once(hub: hubs.TestHub, tmp_path: Path) -> None:
+    logo, settings = tmp_path / "logo.svg", hub.hub.settings
+    logo.write_text("<svg/>")
+    apply(load({"HEXHUB_LOGO": str(logo)}, checkout=tmp_path), hub.hub)
+    await settings.task().step()
+    before = settings.published()
+    assert before.rows[settings.member].values["HEXHUB_LOGO"].text.startswith("digest")
+    logo.write_text("<svg></svg>")
+    hub.clock.advance(3600)
+    await settings.task().step()
+    assert settings.published() == before
