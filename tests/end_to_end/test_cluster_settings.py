@@ -50,6 +50,8 @@ def test_a_value_applies_without_a_quorum_until_a_recovery_names_it(cluster, tmp
 
     for node in cluster:
         node.kill()
+    stopped = third.try_command("config", "show")
+    assert (stopped.code, "inherited values are not shown" in stopped.stderr) == (0, True)
     third.start()
     assert statuses(third) == {404}
     (tmp_path / "hub3.toml").write_text("anonymous_read = true")
@@ -117,3 +119,10 @@ def test_a_restore_accepts_the_root_secret_and_names_what_it_loosens(cluster, tm
     assert restored["more_open"] == ["ANONYMOUS_READ", "HEXHUB_BACKUP_KEEP"]
     node.start()
     assert statuses(node) == {200}
+
+
+def test_config_show_does_not_warn_on_a_stopped_single_node(tmp_path):
+    node = MemberNode(tmp_path / "hub1", "hub1", {})
+    node.stop()
+    shown = node.try_command("config", "show")
+    assert (shown.code, shown.stderr) == (0, "")

@@ -53,7 +53,22 @@ def _read_running_state(options: Options) -> dict[str, Any]:
     except Failed as error:
         if options.local.running is not None:
             warn(f"inherited values are not shown: {error}")
+        elif _has_ever_had_peers(options):
+            warn("this node is stopped, so any inherited values are not shown: start it first")
         return {}
+
+
+def _has_ever_had_peers(options: Options) -> bool:
+    """Reads only the address book. Opening the tables would lock out a node that is starting."""
+    directory = options.config.data_dir / "cluster"
+    try:
+        if not directory.is_dir():
+            return False
+        from cluster import addresses_on_disk
+
+        return len(addresses_on_disk(directory)) > 1
+    except OSError:
+        return False
 
 
 def _with_inherited(setting: Setting, state: dict[str, Any]) -> Setting:
