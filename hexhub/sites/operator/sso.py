@@ -62,6 +62,11 @@ async def move(call: Call, *, from_: str | None, new_provider: bool) -> object:
     `administrators` have that role only through the groups of a replaced provider.
     """
     store, settings = call.hub.store, _require_provider(call)
+    if settings.is_group_disputed:  # users who have left the group would not be suspended
+        raise StateConflict(
+            "this node lacks HEXHUB_OIDC_REQUIRED_GROUP, and the voters' values differ: "
+            "set it on this node first"
+        )
     await register_issuers(store, settings.issuer)
     decided = await store.transact(
         providers.move,

@@ -18,7 +18,7 @@ from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
 from hexhub.domain.core import scim_token, settings
-from hexhub.errors import HubError, NotFound, TooManyRequests, Unauthenticated
+from hexhub.errors import HubError, NotFound, TooManyRequests, Unauthenticated, Unavailable
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import auth, bodies, responses
 from hexhub.http.call import Call
@@ -35,7 +35,7 @@ _threads = ThreadPoolExecutor(2, thread_name_prefix="scim")
 async def _scim(call: Call, handler: Handler) -> StreamResponse:
     """Authenticate, and render SCIM errors. Requires SSO, whose claims identify the accounts."""
     try:
-        if call.hub.auth.sso.settings is None:
+        if not _has_provider(call):
             raise NotFound
         await _authenticate(call)
         return await handler(call)
@@ -44,6 +44,13 @@ async def _scim(call: Call, handler: Handler) -> StreamResponse:
         body = msgspec.json.encode({"schemas": [ERROR], "status": str(status), "detail": said})
         headers = responses.error_headers(call, error) | {"Content-Type": MEDIA_TYPE}
         return Response(status=status, body=body, headers=headers)
+
+
+def _has_provider(call: Call) -> bool:
+    """Whether this node or any voter has SSO."""
+    return call.hub.auth.sso.settings is not None or any(
+        row.values["HEXHUB_OIDC_ISSUER"].text for row in call.hub.settings.published().voter_rows
+    )
 
 
 async def _authenticate(call: Call) -> None:
@@ -70,8 +77,8 @@ routes = Routes(_scim)
 async def _serve(call: Call) -> StreamResponse:
     """Handle a SCIM request on a worker thread."""
     provider = call.hub.auth.sso.settings
-    if provider is None:
-        raise NotFound
+    if provider is None:  # a directory would take 404 to mean that the user is already deleted
+        raise Unavailable("this node lacks HEXHUB_OIDC_ISSUER: set it here, or use another node")
     asked = WorkerRequest(
         hub=call.hub,
         loop=asyncio.get_running_loop(),
