@@ -258,6 +258,7 @@ def test_one_private_repository_does_not_satisfy_a_selector(world, laptop):
     laptop.write("hub.pem", world.hubs[HUB].public_key())
     options = f"--public-key ~/hub.pem --auth-key {world.key()}"
     laptop.run(f"mix hex.repo add acme https://{HUB}/repos/acme {options}")
+    laptop.run(f"mix hex.repo add hub https://{HUB}/repo {options}")
     commit_selectors(laptop)
     replace_in(laptop.directory / "mix.exs", "repo:", "organization:")
 
