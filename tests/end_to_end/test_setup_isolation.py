@@ -306,6 +306,9 @@ LAYOUTS = {
         "mix.exs": mix_file(f'{MIX_APP}, config_path: Path.expand("../shared.exs", __DIR__)'),
         "../shared.exs": "import Config\n",
     },
+    "another tool's config_path": {
+        "mix.exs": mix_file(f'{MIX_APP}, lint: [config_path: "lint.yml"]'),
+    },
     "child with its own configuration": {
         "mix.exs": mix_file('apps_path: "services"'),
         "services/a/mix.exs": mix_file(MIX_APP),
@@ -336,6 +339,20 @@ def test_the_status_fails_until_every_directory_of_a_project_uses_the_hub(laptop
         if name.endswith(("mix.exs", ".config")):
             laptop.enter(f"project/{name.rpartition('/')[0]}")
             laptop.assert_uses(HUB, tools=["mix" if name.endswith("mix.exs") else "rebar3"])
+
+
+def test_each_environment_with_its_own_config_path_gets_a_selector(laptop):
+    options = MIX_APP.replace('"acme"', "@org") + ', config_path: "config/#{Mix.env()}.exs"'
+    laptop.write("project/mix.exs", mix_file(options).replace("  def ", '  @org "acme"\n  def '))
+    for environment in ("dev", "prod"):
+        laptop.write(f"project/config/{environment}.exs", "import Config\n")
+    laptop.enter(".").set_up()
+
+    output = laptop.enter("project").try_run(f"{SAVED} status")
+    assert (output.code, "config/prod.exs does not select" in output.text) == (1, True)
+
+    laptop.run(f"{SAVED} --yes --no-install")
+    laptop.assert_uses(HUB, "export MIX_ENV=prod", ["mix"])
 
 
 def test_the_status_finds_a_private_package_wherever_rebar3_declares_it(laptop):

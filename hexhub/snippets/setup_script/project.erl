@@ -5,7 +5,7 @@ projects() ->
     Mix = [File || filelib:is_regular("mix.exs"), File <- ["mix.exs" | mix_children()]],
     Root = os:getenv("REBAR_CONFIG", "rebar.config"),
     Children = [File || filelib:is_regular(Root), File <- rebar3_children(Root), rebar3_packages(File) /= []],
-    [#{tool => mix, file => File, selector => mix_config(File)} || File <- Mix] ++
+    [#{tool => mix, file => File, selector => Config} || File <- Mix, Config <- mix_configs(File)] ++
         [#{tool => rebar3, file => File, selector => File ++ ".script"}
          || filelib:is_regular(Root), File <- [Root | Children]].
 
@@ -25,12 +25,24 @@ build_files(#{tool := Tool, file := File}) ->
         {_, false} -> [File]
     end.
 
-mix_config(File) ->
-    case {literal_option(File, "config_path"), matches(code(File), "config_path|\\bCode\\.\\w+_file\\b")} of
-        {[Path], _} -> beside(File, Path);
-        {_, false} -> beside(File, "config/config.exs");
-        {_, true} -> beside(File, computed_config_path(File))
-    end.
+%% Other tools have a config_path option too, so only an umbrella child's usual one is taken literally.
+mix_configs(File) ->
+    Paths =
+        case {literal_option(File, "config_path"), matches(code(File), "config_path|\\bCode\\.\\w+_file\\b")} of
+            {["../../config/config.exs"] = Shared, _} -> Shared;
+            {_, false} -> ["config/config.exs"];
+            {_, true} -> computed_config_paths(File)
+        end,
+    lists:uniq([beside(File, Path) || Path <- Paths]).
+
+%% Only the current environment must load, because another can require its own variables.
+computed_config_paths(File) ->
+    Current = os:getenv("MIX_ENV", "dev"),
+    Own = computed_config_path(File, Current),
+    Own /= [] orelse fail("Cannot determine the config_path of ~ts. Check that mix can load this project.", [File]),
+    Own ++ [Path || matches(code(File), "\\bconfig_path\\b"), matches(code(File), "Mix\\.env|MIX_ENV"),
+                    Environment <- ["dev", "test", "prod"] -- [Current],
+                    Path <- computed_config_path(File, Environment), filelib:is_regular(beside(File, Path))].
 
 literal_option(File, Name) ->
     case re:run(code(File), ["\\b", Name, ":\\s*\"([^\"#]+)\"\\s*[],#]"], [global, {capture, [1], binary}]) of
@@ -39,16 +51,16 @@ literal_option(File, Name) ->
     end.
 
 %% This loads mix.exs, but neither its configuration nor Hex.
-computed_config_path(File) ->
+computed_config_path(File, Environment) ->
     Code = "Mix.start(); Code.require_file(\"mix.exs\"); "
            "IO.puts(\"config_path=\" <> Base.encode64(Mix.Project.config()[:config_path]))",
     Options = [{args, ["-e", Code]}, {cd, filename:dirname(File)}, exit_status, stderr_to_stdout,
-               {env, [{"HUB_KEY", false}, {"ESCRIPT_NAME", false}]}],
+               {env, [{"MIX_ENV", Environment}, {"HUB_KEY", false}, {"ESCRIPT_NAME", false}]}],
     Output = [port_output(open_port({spawn_executable, Elixir}, Options))
               || [_ | _] = Elixir <- [os:find_executable("elixir")]],
     case re:run(Output, "config_path=([\\w+/=]+)\\s*$", [{capture, [1], binary}]) of
-        {match, [Path]} -> from_native(base64:decode(Path));
-        nomatch -> fail("Cannot determine the config_path of ~ts. Check that mix can load this project.", [File])
+        {match, [Path]} -> [from_native(base64:decode(Path))];
+        nomatch -> []
     end.
 
 port_output(Port) ->
@@ -137,7 +149,7 @@ has_private_dependencies(#{tool := Tool, file := File} = Project, #{organization
                 lists:any(fun(Config) -> lists:member(Name, rebar3_repositories(Config)) end, Files);
             mix ->
                 Quoted = ["[\":](\\w+:)?\\Q", Name, "\\E\\b"],
-                matches([code(Source) || Source <- Files], ["(repo|organization):?\\s+", Quoted]) orelse
+                matches([code(Source) || Source <- Files], ["((repo|organization):|@\\w*(repo|org)\\w*)\\s+", Quoted]) orelse
                     matches(read(beside(File, "mix.lock")), ["\\], ", Quoted])
         end
     end, Organizations ++ [Name || #{name := Name} <- Vendors]).
