@@ -282,6 +282,8 @@ def test_rebar3_trusts_a_private_ca_until_its_last_hub_is_undone(world, laptop):
         block = setup_page.with_options(world.block(LAPTOP, host), "--yes")
         laptop.enter(project).run(f"export HUB_KEY={world.key(host)}\n{block}")
 
+    job = f"{SAVED.replace(HUB, SECOND)} --machine --dir ~/job --public --no-install"
+    assert "still trusts" in laptop.run(f"{job} && escript ~/job/hexhub-setup undo")
     laptop.run(f"{SAVED} undo")
     laptop.assert_uses(SECOND, tools=["rebar3"])
 

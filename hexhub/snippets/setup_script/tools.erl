@@ -123,6 +123,11 @@ remove_rebar3_authorities() ->
         {Others, _} -> filelib:is_regular(rebar3_bundle()) andalso write(rebar3_bundle(), certificate_bundle(Others))
     end.
 
+report_rebar3_authorities() ->
+    filelib:is_regular(rebar3_authorities(?NAME)) andalso
+        print("rebar3 still trusts the hub's CA. If no other profile needs it, remove ssl_cacerts_path from ~ts.",
+              [personal_rebar3("rebar.config")]).
+
 %% rebar3 reads one file, so the bundle is generated from a file per hub.
 rebar3_authorities(Hub) ->
     personal_rebar3("hexhub-" ++ Hub ++ ".pem").
