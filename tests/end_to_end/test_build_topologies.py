@@ -106,3 +106,14 @@ def test_a_cached_build_passes_on_a_replica_whose_voters_are_stopped(tmp_path):
             for step in setup_page.docker_steps(lines, tmp_path / "hub_key"):
                 image.run(step)
             assert fetched(image, tool) == ORIGINS
+
+
+def test_the_first_update_after_a_repository_became_private_warns(tmp_path):
+    with hub_with_sources(tmp_path) as lab:
+        laptop, run = lab.machine("laptop", lab.mix), "escript ~/.hexhub/*/hexhub-setup run"
+        laptop.run(lab.block("mix, Laptop: Run once"))
+        assert "private or deleted" not in laptop.run(f"{run} mix deps.get")
+
+        lab.origin.statuses["/acme/ex_git"] = 401
+
+        assert "private or deleted" in laptop.run(f"{run} mix deps.update ex_git")

@@ -48,6 +48,7 @@ run_build(Dir, Program, Arguments) ->
             Result = execute(Program, Arguments, Dir, Variables, []),
             Fetched = Tool == "mix" andalso Arguments -- ["deps.get", "deps.update"] /= Arguments,
             Result == 0 andalso Fetched andalso install_downloads(Installer, Dir, Variables),
+            warn_about_stale_repositories(Tool, Key),
             Result
         after
             [delete(File) || File <- [Settings, Installer]]
@@ -59,21 +60,33 @@ install_downloads(Installer, Dir, Variables) ->
     execute("elixir", [Installer], Dir, Variables, []) == 0 orelse
         warn("The build will download the missing files from their origins.", []).
 
+%% mix and rebar3 hide Git's own warnings. This follows the command, whose fetch revalidates the
+%% repositories and can add one to the lock file.
+warn_about_stale_repositories(Tool, Key) ->
+    try
+        [warn("warning: ~ts", [Text])
+         || matches([read(Lock) || Lock <- lock_files(Tool)], "\\{:?git"),
+            <<"# warning: ", Text/binary>> <- binary:split(hub_git_settings(Tool, Key), <<"\n">>, [global])]
+    catch
+        throw:{failed, Message} -> warn("warning: The Git dependencies may be outdated. ~ts", [Message])
+    end.
+
+lock_files(Tool) ->
+    Locks = ["mix.lock" || Tool /= "rebar3"] ++ ["rebar.lock" || Tool /= "mix"],
+    [Lock || Lock <- Locks, filelib:is_regular(Lock)].
+
+hub_git_settings(Tool, Key) ->
+    Path = "/sources/-/gitconfig",
+    case lock_files(Tool) of
+        [] -> download(Path, Key);
+        [Lock | _] -> successful_body(Path, request(put, Path, Key, {"application/octet-stream", read(Lock)}))
+    end.
+
 %% They apply to one command, because the mirror's stale refs must not affect the user's own clones.
 git_settings(Dir, Tool, Key) ->
-    Path = "/sources/-/gitconfig",
-    Locks = ["mix.lock" || Tool /= "rebar3"] ++ ["rebar.lock" || Tool /= "mix"],
-    Response =
-        case [Lock || Lock <- Locks, filelib:is_regular(Lock)] of
-            [] -> request(get, Path, Key, none);
-            [Lock | _] -> request(put, Path, Key, {"application/octet-stream", read(Lock)})
-        end,
-    Settings = successful_body(Path, Response),
-    %% mix and rebar3 hide Git's own warnings.
-    [warn("warning: ~ts", [Text]) || <<"# warning: ", Text/binary>> <- binary:split(Settings, <<"\n">>, [global])],
     %% Git would send a header to the target of a redirect too. The empty value resets the user's
     %% helpers, which would store the key.
-    [Settings,
+    [hub_git_settings(Tool, Key),
      "\n[credential \"" ?HUB "\"]\nhelper =\nhelper = \"!f() { echo username=@GIT_LOGIN@; echo password=$HUB_KEY; }; f\"\n",
      [native(["[http \"" ?HUB "\"]\nsslCAInfo = \"", File, "\"\n"]) || {"HEX_CACERTS_PATH", File} <- variables(Dir)]].
 
