@@ -343,6 +343,16 @@ def test_the_status_fails_until_every_directory_of_a_project_uses_the_hub(laptop
             laptop.assert_uses(HUB, tools=["mix" if name.endswith("mix.exs") else "rebar3"])
 
 
+def test_a_rebar3_umbrella_without_a_root_configuration_gets_a_selector(laptop):
+    for name, text in LAYOUTS["rebar3 umbrella"].items():
+        laptop.write(f"project/{name}", text)
+    laptop.enter("project").run("rm rebar.config")
+
+    laptop.set_up()
+
+    laptop.assert_uses(HUB, tools=["rebar3"])
+
+
 def test_each_environment_with_its_own_config_path_gets_a_selector(laptop):
     options = MIX_APP.replace('"acme"', "@org") + ', config_path: "config/#{Mix.env()}.exs"'
     laptop.write("project/mix.exs", mix_file(options).replace("  def ", '  @org "acme"\n  def '))

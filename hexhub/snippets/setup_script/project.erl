@@ -4,10 +4,11 @@
 projects() ->
     Mix = [File || filelib:is_regular("mix.exs"), File <- ["mix.exs" | mix_children()]],
     Root = os:getenv("REBAR_CONFIG", "rebar.config"),
-    Children = [File || filelib:is_regular(Root), File <- rebar3_children(Root), rebar3_packages(File) /= []],
+    Children = [File || filelib:is_regular(Root) orelse Mix == [],
+                        File <- rebar3_children(Root), rebar3_packages(File) /= []],
     [#{tool => mix, file => File, selector => Config} || File <- Mix, Config <- mix_configs(File)] ++
         [#{tool => rebar3, file => File, selector => File ++ ".script"}
-         || filelib:is_regular(Root), File <- [Root | Children]].
+         || filelib:is_regular(Root) orelse Children /= [], File <- [Root | Children]].
 
 mix_children() ->
     Dir = hd(literal_option("mix.exs", "apps_path") ++ ["apps"]),
