@@ -145,6 +145,13 @@ def test_proxies_serve_the_documentation_host() -> None:
     assert "listen 8443 ssl;\n    server_name hub.example.org;" in generated("nginx", **docs)
 
 
+def test_proxies_serve_the_alternate_https_urls() -> None:
+    urls = {"HEXHUB_ALTERNATE_URLS": "https://replica.test:8443,http://10.1.0.1:4000"}
+    assert "\nhub.example.org, replica.test:8443 {\n" in generated("caddy", **urls)
+    server = "listen 8443 ssl;\n    server_name hub.example.org replica.test;"
+    assert server in generated("nginx", **urls)
+
+
 def test_ipv6_nodes_get_brackets_and_a_port() -> None:
     servers = "reverse_proxy [fd00::1]:4000 [fd00::2]:4000 [fd00::3]:4000 {"
     options = ("--node", "[fd00::1]", "--node", "fd00::2", "--node", "[fd00::3]:4000")

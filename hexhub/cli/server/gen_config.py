@@ -104,11 +104,14 @@ def _https_port(config: Config) -> int:
 
 
 def _sites(config: Config) -> list[tuple[str, int]]:
-    """The host and HTTPS port of the hub, followed by those of DOCS_HOST."""
+    """The host and HTTPS port of the hub, followed by those of DOCS_HOST and ALTERNATE_URLS."""
     sites = [(_host(config), _https_port(config))]
     if config.docs_host is not None:
         host, port = _split_port(config.docs_host)
         sites.append((host, int(port or 443)))
+    for url in map(urlsplit, config.alternate_urls):
+        if url.scheme == "https":
+            sites.append((url.hostname or "", url.port or 443))
     return list(dict.fromkeys(sites))
 
 
