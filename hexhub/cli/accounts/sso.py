@@ -106,29 +106,55 @@ def move(options: Options, earlier: str | None, new_provider: bool, as_json: boo
 
 
 @sso.command("prune")
+@click.option(
+    "--group",
+    "groups",
+    multiple=True,
+    metavar="GROUP",
+    help="Also remove the members of unknown origin from this group (name or ID). Repeatable.",
+)
 @deleting.confirmation_options
 @as_json
 @click.pass_obj
-def prune(options: Options, consent: deleting.Consent, as_json: bool) -> None:
+def prune(
+    options: Options, groups: tuple[str, ...], consent: deleting.Consent, as_json: bool
+) -> None:
     """Revoke access that an earlier provider granted.
 
     Removes the groups of replaced providers. After an issuer URL has moved, also suspends the
     accounts without a SCIM user until their next SSO sign-in.
     """
-    value = options.request("POST", "/sso/prune", body={"dry_run": True}, timeout_s=PRUNE_TIMEOUT_S)
+    body: dict[str, object] = {"groups": groups}
+    value = options.request(
+        "POST", "/sso/prune", body=body | {"dry_run": True}, timeout_s=PRUNE_TIMEOUT_S
+    )
     if value["users"] and not consent.dry_run:
         if value["refusal"]:
             raise Failed(with_hub(value["refusal"]))
         if not consent.yes:
             click.echo(_format_pruned(value), err=True)
             deleting.confirm("Revoke this access?", abort=True)
-        value = options.request("POST", "/sso/prune", body={}, timeout_s=PRUNE_TIMEOUT_S)
+        value = options.request("POST", "/sso/prune", body=body, timeout_s=PRUNE_TIMEOUT_S)
     show(value | {"dry_run": consent.dry_run}, as_json, _format_pruned(value))
 
 
 def _format_pruned(value: Any) -> str:
-    if not value["users"]:
-        return "No access depends on an earlier provider."
+    sections = [_format_revoked(value)] if value["users"] else []
+    if value["unattributed"]:
+        sections.append(_format_unattributed(value["unattributed"]))
+    return "\n\n".join(sections) or "No access depends on an earlier provider."
+
+
+def _format_unattributed(grants: list[Any]) -> str:
+    rows = [
+        (row["name"], row["group"], row["group_id"] or "", " ".join(row["roles"])) for row in grants
+    ]
+    table = format_table(rows, ("USER", "GROUP", "ID", "ROLES"))
+    title, advice = GAPS["unattributed_groups"]
+    return f"{title} (not revoked):\n{table}\nNext step: {with_hub(advice)}."
+
+
+def _format_revoked(value: Any) -> str:
     rows = [
         (row["username"], " ".join(row["roles"]), "yes" if row["suspended"] else "")
         for row in value["users"]

@@ -29,6 +29,11 @@ GAPS = {
         "Earlier issuer URLs",
         "run `hexhub sso move` if the provider only moved, or `hexhub sso move --new-provider`",
     ),
+    "unattributed_groups": (
+        "Users with groups of unknown origin",
+        "have the current provider send its groups again, and remove the others with "
+        "`hexhub sso prune --group GROUP`",
+    ),
 }
 
 

@@ -275,7 +275,15 @@ def would_change(
     known = current_reports(view, username).get(source, ())
     if _effective_names(view, username, groups, source) != known:
         return True
-    return is_outdated(view, username, given_by)
+    return _awaits_attribution(view, username, source) or is_outdated(view, username, given_by)
+
+
+def _awaits_attribution(view: View, username: str, source: str) -> bool:
+    row = view.get(UserGroups, username, source)
+    if row is None or row.issuer is not None:
+        return False
+    linked = _linked_issuer(view, username)
+    return linked is not None and bool(providers.replaced(view, linked))
 
 
 def is_outdated(view: View, username: str, given_by: MappingsByGroup | None = None) -> bool:
@@ -384,11 +392,10 @@ def _mappable(group: str) -> bool:
 
 
 def derive_roles(
-    view: View, username: str, given_by: MappingsByGroup | None, without: Collection[str] = ()
+    view: View, username: str, given_by: MappingsByGroup | None
 ) -> dict[str, tuple[str, tuple[str, ...]]]:
-    """Return the roles that a user's current groups grant. `without` previews losing sources."""
-    reports = current_reports(view, username)
-    groups = {group for source in reports.keys() - without for group in reports[source]}
+    """Return the roles that a user's current groups grant."""
+    groups = groups_of_user(view, username)
     found = (
         roles_for_groups(mappings_by_group(view) if given_by is None else given_by, groups)
         if groups

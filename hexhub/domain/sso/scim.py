@@ -7,7 +7,7 @@ establish a match.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from itertools import islice
 from typing import Literal, TypeAlias, TypeVar
@@ -36,6 +36,8 @@ from hexhub.schema import (
 R = TypeVar("R", ScimUser, ScimGroup)
 MemberChange: TypeAlias = Literal["add", "remove", "rename", "dissolve"]
 """`dissolve` removes a member of a deleted group, which the user's next ID token can restore."""
+Provenance: TypeAlias = Literal["current", "replaced", "unknown"]
+"""The provider of a membership. An unknown one's counts (domain/sso/unattributed_groups.py)."""
 
 GROUPS_MAX = group_roles.GROUPS_MAX // 3
 """The limit per user. Each group contributes up to three names for mappings."""
@@ -98,19 +100,25 @@ def look_up(view: View, record: type[R], index: str, value: str) -> list[R]:
     return list(view.find(record, index, digest(value.casefold() if index == "name" else value)))
 
 
-def members(view: View, issuer: str, group: str, after: str, count: int) -> dict[str, bool]:
-    """Return up to `count` member IDs after `after`, each with whether its membership counts."""
-    rows = view.scan(ScimMember, group, after=(group, after) if after else None)
+def members(view: View, issuer: str, group: str, after: str, count: int) -> dict[str, Provenance]:
+    """Return up to `count` member IDs after `after`, each with its membership's provenance."""
+    rows = islice(view.scan(ScimMember, group, after=(group, after) if after else None), count)
     replaced = providers.replaced(view, issuer)
-    return {row.user: not replaced or _is_current(view, issuer, row) for row in islice(rows, count)}
+    return {row.user: provenance(view, issuer, row) if replaced else "current" for row in rows}
 
 
-def _is_current(view: View, issuer: str, member: ScimMember) -> bool:
-    """A new directory often adopts the SCIM users of a replaced one, but not their memberships."""
-    if member.issuer == issuer:
-        return True
-    replaced = providers.replaced(view, issuer)
-    return (member.issuer or _only_match(view, issuer, member.user, replaced)) not in replaced
+def provenance(view: View, issuer: str, member: ScimMember) -> Provenance:
+    """Determine which provider reported a membership.
+
+    A new directory often adopts the SCIM users of a replaced one, but not their memberships. A
+    user's match with the current provider is therefore no evidence.
+    """
+    if member.issuer == issuer or not (replaced := providers.replaced(view, issuer)):
+        return "current"
+    reporter = member.issuer or _only_match(view, issuer, member.user, replaced)
+    if reporter is None:
+        return "unknown"
+    return "replaced" if reporter in replaced else "current"
 
 
 def _only_match(view: View, issuer: str, id: str, earlier: Sequence[str]) -> str | None:
@@ -339,13 +347,18 @@ def set_groups(
 
 
 def group_names(
-    view: View, issuer: str, user: str, changed: ScimGroup | None = None
+    view: View,
+    issuer: str,
+    user: str,
+    changed: ScimGroup | None = None,
+    *,
+    without: Collection[ScimMember] = (),
 ) -> tuple[str, ...]:
     """Return the display name, external ID and ID of each group of a SCIM user."""
     names: list[str | None] = []
     for row in view.find(ScimMember, "user", user):
         group = changed if changed and changed.id == row.group else view.get(ScimGroup, row.group)
-        if group is not None and _is_current(view, issuer, row):
+        if group is not None and row not in without and provenance(view, issuer, row) != "replaced":
             names += (group.display_name, group.external_id, group.id)
     return tuple(name.strip() for name in names if name is not None)
 
@@ -380,9 +393,13 @@ def _change_member(
     tx: Transaction, id: str, issuer: str, group: ScimGroup, change: MemberChange, now: datetime
 ) -> dict[str, list[str]]:
     user, member = tx.get(ScimUser, id), tx.get(ScimMember, group.id, id)
-    if member is not None and not _is_current(tx, issuer, member):
-        tx.delete(member)
-        member = None
+    if member is not None:
+        reporter = provenance(tx, issuer, member)
+        if reporter == "replaced":
+            tx.delete(member)
+            member = None
+        elif reporter == "unknown" and change == "add":
+            tx.put(msgspec.structs.replace(member, issuer=issuer))
     if user is None or (member is not None) == (change == "add"):
         return {}
     usernames = [account.username for account in _require_accounts(tx, issuer, user)]

@@ -9,7 +9,14 @@ from datetime import datetime
 from cluster import View
 from hexhub.domain.core import encryption
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
-from hexhub.domain.sso import group_roles, managed_accounts, providers, scim, stale_access
+from hexhub.domain.sso import (
+    group_roles,
+    managed_accounts,
+    providers,
+    scim,
+    stale_access,
+    unattributed_groups,
+)
 from hexhub.domain.sso.rechecks import awaits_takeover
 from hexhub.schema import Identity, ScimAccount, ScimUser, User, UserGroups
 
@@ -32,6 +39,7 @@ class Status:
     restricted_accounts: list[Entry] = field(default_factory=list)
     """Accounts with a password that SSO would refuse, or with an address that is not current."""
     earlier_issuers: list[Entry] = field(default_factory=list)
+    unattributed_groups: list[Entry] = field(default_factory=list)
 
 
 def status(
@@ -53,6 +61,7 @@ def status(
         (*_detached(view), *_overridden(view, issuer), *_stale(view, issuer)),
         _restricted(view, required_group),
         [Entry(url, "accounts belong to it") for url in providers.undecided(view, issuer)],
+        _unattributed(view, issuer),
     )
     return Status(*(sorted(entries, key=lambda entry: entry.name) for entries in found))
 
@@ -129,6 +138,14 @@ def _stale(view: View, issuer: str) -> Iterator[Entry]:
             reason = "has the groups of a replaced provider"
         if _is_active(view, each.username):
             yield Entry(each.username, f"{reason} (see `sso prune`)")
+
+
+def _unattributed(view: View, issuer: str) -> Iterator[Entry]:
+    groups: dict[str, set[str]] = {}
+    for grant in unattributed_groups.find(view, issuer):
+        groups.setdefault(grant.name, set()).add(grant.group)
+    for name, found in groups.items():
+        yield Entry(name, f"a replaced provider may have reported {', '.join(sorted(found))}")
 
 
 def _detached(view: View) -> Iterator[Entry]:

@@ -18,7 +18,15 @@ from hexhub.domain.core import scim_token
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.core.suspension_state import PROVIDER
-from hexhub.domain.sso import group_roles, identities, providers, rechecks, scim
+from hexhub.domain.sso import (
+    group_roles,
+    identities,
+    providers,
+    rechecks,
+    scim,
+    unattributed_groups,
+)
+from hexhub.domain.sso.unattributed_groups import Grant
 from hexhub.errors import StateConflict
 from hexhub.schema import GroupRole, Identity, ScimUser, User, UserGroups
 
@@ -35,6 +43,8 @@ class StaleAccess:
     username: str
     reports: tuple[UserGroups, ...]
     """The groups that a replaced provider reported."""
+    unattributed: tuple[Grant, ...]
+    """The memberships of unknown origin that the administrator selected."""
     roles: tuple[str, ...]
     """The roles that depend on them, such as `acme:write`, or `admin` for the hub."""
     unconfirmed: Identity | None
@@ -44,19 +54,27 @@ class StaleAccess:
     """Whether the account is linked to the current provider."""
 
 
-def find(view: View, issuer: str) -> list[StaleAccess]:
+def find(view: View, issuer: str, selected: Sequence[Grant] = ()) -> list[StaleAccess]:
     """List the affected accounts by name. This reads whole tables: use a thread."""
     reports, unconfirmed = _replaced_reports(view, issuer), _possibly_deleted(view, issuer)
     mappings, own = group_roles.mappings_by_group(view), providers.urls(view, issuer)
+    grants: dict[str, list[Grant]] = defaultdict(list)
+    for grant in selected:
+        if grant.has_account and view.get(User, grant.name):
+            grants[grant.name].append(grant)
     found = []
-    for name in sorted(reports.keys() | unconfirmed.keys()):
+    for name in sorted(reports.keys() | unconfirmed.keys() | grants.keys()):
         user, identity = users.find(view, name), identities.of_user(view, name)
-        roles = _dependent_roles(view, name, reports[name], mappings)
+        remaining = unattributed_groups.reports_without(view, issuer, name, grants[name])
+        for row in reports[name]:
+            remaining.pop(row.source, None)
+        roles = _dependent_roles(view, name, set().union(*remaining.values()), mappings)
         is_administrator = user.admin and not user.disabled
         found.append(
             StaleAccess(
                 name,
                 tuple(reports[name]),
+                tuple(grants[name]),
                 roles,
                 unconfirmed.get(name),
                 removes_administrator=is_administrator
@@ -109,9 +127,9 @@ def _possibly_deleted(view: View, issuer: str) -> dict[str, Identity]:
 
 
 def _dependent_roles(
-    view: View, username: str, reports: list[UserGroups], mappings: group_roles.MappingsByGroup
+    view: View, username: str, remaining_groups: set[str], mappings: group_roles.MappingsByGroup
 ) -> tuple[str, ...]:
-    remaining = group_roles.derive_roles(view, username, mappings, [row.source for row in reports])
+    remaining = group_roles.roles_for_groups(mappings, remaining_groups)
     lost = []
     for row in view.find(GroupRole, "user", username):
         by_group, _ = remaining.get(row.organization, (None, ()))
@@ -131,7 +149,12 @@ def removes_last_administrator(view: View, found: Sequence[StaleAccess]) -> bool
 
 
 def revoke(
-    tx: Transaction, origin: Origin, found: Sequence[StaleAccess], provider: str, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    found: Sequence[StaleAccess],
+    issuer: str,
+    provider: str,
+    now: datetime,
 ) -> int:
     """Revoke one batch, except what has changed since `find`. Returns how many are done.
 
@@ -145,6 +168,8 @@ def revoke(
         for row in each.reports:
             if tx.get(UserGroups, row.username, row.source) == row:
                 tx.delete(row)
+        if each.unattributed:
+            unattributed_groups.revoke(tx, issuer, user.username, each.unattributed, now)
         group_roles.sync_roles(tx, user.username, now, mappings, origin)
         listed, identity = each.unconfirmed, identities.of_user(tx, user.username)
         if listed and identity and identity.signed_in_at == listed.signed_in_at:

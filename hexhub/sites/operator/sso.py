@@ -7,7 +7,7 @@ from dataclasses import asdict
 from aiohttp.web import StreamResponse
 
 from hexhub.derived import table_scans
-from hexhub.domain.sso import group_roles, providers, stale_access
+from hexhub.domain.sso import group_roles, providers, stale_access, unattributed_groups
 from hexhub.domain.sso.stale_access import StaleAccess
 from hexhub.errors import StateConflict
 from hexhub.http.call import Call
@@ -47,7 +47,8 @@ def _shown(row: GroupMapping) -> dict[str, object]:
 @Spec(
     returns="""{unchecked_users: [{name: str, reason: str}], unmatched_scim_users: [{name: str,
     reason: str}], detached_accounts: [{name: str, reason: str}],
-    restricted_accounts: [{name: str, reason: str}], earlier_issuers: [{name: str, reason: str}]}"""
+    restricted_accounts: [{name: str, reason: str}], earlier_issuers: [{name: str, reason: str}],
+    unattributed_groups: [{name: str, reason: str}]}"""
 )
 async def status(call: Call) -> object:
     """List the users whom re-checks or SCIM would fail to deprovision."""
@@ -89,27 +90,43 @@ async def move(call: Call, *, from_: str | None, new_provider: bool) -> object:
 @routes.post("/sso/prune", allow=WRITE)
 @Spec(
     returns="""{users: [{username: str, roles: [str], suspended: bool}], refusal: str|null,
-    dry_run: bool}""",
+    unattributed: [{name: str, group: str, group_id: str|null, roles: [str]}], dry_run: bool}""",
     audit=True,
 )
-async def prune(call: Call, *, dry_run: bool) -> object:
+async def prune(call: Call, *, groups: list[str] | None, dry_run: bool) -> object:
     """Remove the groups of replaced providers, and suspend users whom SCIM may have deleted.
 
-    In a preview, `refusal` is the reason why the request would fail.
+    Memberships of unknown origin are removed only from `groups`, and `unattributed` lists the
+    others. In a preview, `refusal` is the reason why the request would fail.
     """
-    issuer = _require_provider(call).issuer
-    found = await table_scans.read_in_thread(call.hub.store, stale_access.find, issuer)
+    store, issuer = call.hub.store, _require_provider(call).issuer
+    grants = await table_scans.read_in_thread(store, unattributed_groups.find, issuer)
+    selected, retained = unattributed_groups.select(grants, set(groups or ()))
+    without_account = [each for each in selected if not each.has_account]
+    found = await table_scans.read_in_thread(store, stale_access.find, issuer, selected)
     is_refused = await _removes_last_administrator(call, found)
     refusal = stale_access.LAST_ADMINISTRATOR if is_refused else None
     if not dry_run:
         if refusal:
             raise StateConflict(refusal)
+        members = [each.member for each in without_account if each.member]
+        while members:
+            done = await store.transact(unattributed_groups.delete_members, members[:BATCH_SIZE])
+            members = members[done:]
         await _revoke(call, found)
     users = [
         {"username": each.username, "roles": each.roles, "suspended": each.unconfirmed is not None}
         for each in found
     ]
-    return {"users": users, "refusal": refusal, "dry_run": dry_run}
+    users += [
+        {"username": name, "roles": (), "suspended": False}
+        for name in sorted({each.name for each in without_account})
+    ]
+    unattributed = [
+        {"name": each.name, "group": each.group, "group_id": each.group_id, "roles": each.roles}
+        for each in retained
+    ]
+    return {"users": users, "unattributed": unattributed, "refusal": refusal, "dry_run": dry_run}
 
 
 def _require_provider(call: Call) -> ProviderSettings:
@@ -126,12 +143,12 @@ async def _removes_last_administrator(call: Call, found: list[StaleAccess]) -> b
 
 
 async def _revoke(call: Call, found: list[StaleAccess]) -> None:
-    origin, provider, now = operator_origin(call), _require_provider(call).name, call.now
+    origin, provider, now = operator_origin(call), _require_provider(call), call.now
     # The caller comes last, to be able to repeat an interrupted request.
     found = sorted(found, key=lambda each: each.username == call.actor.name)
     while found:
         done = await call.hub.store.transact_in_thread(
-            stale_access.revoke, origin, found[:BATCH_SIZE], provider, now
+            stale_access.revoke, origin, found[:BATCH_SIZE], provider.issuer, provider.name, now
         )
         found, now = found[done:], now + NEXT
 

@@ -89,6 +89,19 @@ class _Handler(ScimHandler):
     whole = False
     """Whether the response includes the resource."""
 
+    def replace_resource(
+        self,
+        resource_type: ResourceType,
+        current: Resource[Any],
+        replacement: Resource[Any],
+        conditions: Conditions,
+    ) -> Resource[Any]:
+        """Apply a PUT. It confirms a group's members even if the library finds no change."""
+        result = super().replace_resource(resource_type, current, replacement, conditions)
+        if isinstance(result, resources.Group) and result.id is not None:
+            self.storage.confirm_members(result.id, resources.members_of(result))
+        return result
+
     def patch_resource(
         self,
         resource_type: ResourceType,
@@ -99,7 +112,10 @@ class _Handler(ScimHandler):
         """Apply a PATCH."""
         changes = [_members(each) for each in patch_op.operations or ()]
         if resource_type.name != "Group" or self.whole or None in changes:
-            return super().patch_resource(resource_type, resource_id, patch_op, conditions)
+            result = super().patch_resource(resource_type, resource_id, patch_op, conditions)
+            if added := [id for change in changes if change for id in change[0]]:
+                self.storage.confirm_members(resource_id, added)
+            return result
         for change in changes:
             assert change is not None
             self.storage.change_members(resource_id, *change)

@@ -93,10 +93,10 @@ class Tables(ScimStorage):
 
     def _members(self, group: str) -> list[str]:
         """The IDs of a group's members, without those that only a replaced provider reported."""
-        return [id for id, is_current in self._stored_members(group).items() if is_current]
+        return [id for id, source in self._stored_members(group).items() if source != "replaced"]
 
-    def _stored_members(self, group: str) -> dict[str, bool]:
-        found: dict[str, bool] = {}
+    def _stored_members(self, group: str) -> dict[str, scim.Provenance]:
+        found: dict[str, scim.Provenance] = {}
         while True:
             last = next(reversed(found), "")
             some = self._do(self._read(scim.members, self._asked.issuer, group, last, READ_BATCH))
@@ -225,6 +225,11 @@ class Tables(ScimStorage):
             self._do(self._require_undisputed(row))
         self._change_members(row, add if remove else self._existing(add), "add")
         self._change_members(row, remove, "remove")
+
+    def confirm_members(self, group: str, reported: Collection[str]) -> None:
+        """Attribute the reported members of unknown origin to the current provider."""
+        stored = self._stored_members(group)
+        self.change_members(group, [id for id in reported if stored.get(id) == "unknown"], ())
 
     async def _require_undisputed(self, group: ScimGroup) -> None:
         """Raise Unavailable if a voter would suspend removed members, but this node cannot."""

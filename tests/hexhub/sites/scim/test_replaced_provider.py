@@ -9,7 +9,7 @@ from hexhub.domain.sso import group_roles
 from hexhub.schema import ScimMember, User, UserGroups
 from hexhub.tasks import sso_rechecks
 from tests.hexhub.cli.commands import RemoteNode
-from tests.hexhub.sites.scim.directory import directing
+from tests.hexhub.sites.scim.directory import GROUP, directing
 from tests.support.provider import providing
 
 
@@ -109,3 +109,93 @@ async def test_the_move_retains_a_last_administrator_who_has_already_linked(unde
     assert (await undecided.command("sso", "move", "--new-provider")).code == 0
     assert row(undecided, UserGroups, "vera", "scim") is None
     assert row(undecided, User, "vera").admin
+
+
+@pytest.fixture
+async def inherited(scim):
+    """vera linked under 0.5.0 with the same claim, which retained her groups and her role."""
+    hub, sso = scim.hub.hub, scim.hub.hub.auth.sso
+    retained = row(scim, UserGroups, "vera", "scim")
+    await scim.link("vera", "1", groups=["staff"])
+    await hub.store.transact(lambda tx: tx.put(retained))
+    await scim.drop_new_fields()
+    assert (await scim.sign_in("vera", "1", groups=[]))[1].status == 303
+    sso.settings = replace(sso.settings, required_group=None)
+    assert row(scim, User, "vera").admin
+    scim.root = await scim.hub.user("root", admin=True, permissions=("admin",))
+    return scim
+
+
+async def prune(scim, **body):
+    return (await scim.root.post("/api/admin/sso/prune", body)).value
+
+
+async def test_groups_of_unknown_origin_are_listed_and_end_only_on_request(inherited):
+    scim = inherited
+    assert "groups of unknown origin: vera" in (await scim.command("doctor")).out
+    for option in ("--dry-run", "--yes"):
+        listed = (await scim.command("sso", "prune", option)).out.splitlines()[2].split()
+        assert listed == ["vera", "staff", row(scim, ScimMember).group, "admin"]
+    assert (await scim.command("sso", "move", "--new-provider")).code == 0
+    preview = await scim.command("sso", "prune", "--group", "staff", "--dry-run")
+    assert preview.out.splitlines()[2].split() == ["vera", "admin"]
+    assert row(scim, User, "vera").admin
+    assert (await scim.command("sso", "prune", "--group", "staff", "--yes")).code == 0
+    await scim.sign_in("vera", "1", groups=[])
+    assert not row(scim, User, "vera").admin
+    assert (await prune(scim))["unattributed"] == []
+
+
+async def test_removing_a_group_of_unknown_origin_retains_the_last_administrator(inherited):
+    await inherited.key.post("/api/admin/users/root/disable", {})
+    assert (await inherited.key.post("/api/admin/sso/prune", {"groups": ["staff"]})).status == 409
+    assert row(inherited, User, "vera").admin
+
+
+@pytest.mark.parametrize(
+    "report", ["add", "add with a response", "put", "namesake", "unrelated patch"]
+)
+async def test_only_a_report_of_the_member_confirms_it(inherited, report):
+    scim, id = inherited, row(inherited, ScimMember).user
+    members = [{"value": id}]
+    if report.startswith("add"):
+        query = "" if report == "add" else "?attributes=members"
+        await scim.change(scim.staff + query, {"op": "add", "path": "members", "value": members})
+    elif report == "put":
+        await scim.ask(
+            "PUT", scim.staff, {"schemas": [GROUP], "displayName": "staff", "members": members}
+        )
+    elif report == "namesake":
+        await scim.group("staff", id)
+    else:
+        await scim.change(scim.staff, {"op": "replace", "path": "externalId", "value": "new"})
+    lost = [
+        role for user in (await prune(scim, groups=["staff"]))["users"] for role in user["roles"]
+    ]
+    assert lost == (["admin"] if report == "unrelated patch" else [])
+    assert row(scim, User, "vera").admin == (not lost)
+
+
+@pytest.mark.parametrize("is_confirmed", [True, False])
+async def test_claimed_groups_of_unknown_origin(inherited, is_confirmed):
+    await inherited.sign_in("vera", "1", groups=["staff"])
+    await inherited.drop_new_fields()
+    if is_confirmed:
+        await inherited.sign_in("vera", "1", groups=["staff"])
+    await prune(inherited, groups=["staff"])
+    assert row(inherited, User, "vera").admin == is_confirmed
+
+
+async def test_a_member_without_an_account_is_removed_by_the_group_id(inherited):
+    group = await inherited.group("staff", await inherited.add("root", "2"))  # the name is taken
+    await inherited.drop_new_fields()
+    result = await prune(inherited, groups=[group])
+    assert [each["username"] for each in result["users"]] == ["root@acme.example"]
+    assert [each["name"] for each in result["unattributed"]] == ["vera"]
+    assert row(inherited, ScimMember, group) is None
+
+
+async def test_a_provider_that_only_moved_has_no_groups_of_unknown_origin(undecided):
+    await undecided.drop_new_fields()
+    await undecided.command("sso", "move")
+    assert "No access depends" in (await undecided.command("sso", "prune", "--dry-run")).out
