@@ -45,6 +45,7 @@ class HubSource:
         self._report = report
         self._without_docs: set[str] = set()
         self._unselected: dict[str, bool] = {}
+        self._organizations: dict[str, bool] = {}
         self._client, self._scope, self._journal = client, scope, journal
         self.has_docs = scope.docs
         self._names: set[str] = set()
@@ -77,6 +78,11 @@ class HubSource:
         owners = await self._client.owners(name)
         self._journal.add(name, owners)
         return owners
+
+    async def confirms_organization(self, name: str) -> bool:
+        if name not in self._organizations:
+            self._organizations[name] = await self._client.has_organization(name)
+        return self._organizations[name]
 
     async def tarball(self, name: str, release: SourceRelease) -> bytes | None:
         body = await self._client.tarball(name, release.version)

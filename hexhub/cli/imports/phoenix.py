@@ -82,6 +82,9 @@ class PhoenixBackup:
             found.append(replace(release, retirement=_retirement(row), published_at=_date(row)))
         return found
 
+    async def confirms_organization(self, name: str) -> bool:
+        return False
+
     async def owners(self, name: str) -> dict[str, str] | None:
         return self._owners[name] if "owners.json" in self._members else None
 

@@ -156,6 +156,7 @@ class Pipeline:
             text = f"was moved to {hub.changes.moved_to} on the hub, which an import does not undo"
             self._report.differences[name] = text
             return
+        await self._exclude_namesakes(expected, hub)
         present = [await self._import_release(expected, each, hub) for each in releases.values()]
         if expected.owners is not None and any(present):
             if not self._dry_run and not hub.releases and self._roles is None:
@@ -228,6 +229,17 @@ class Pipeline:
             else:
                 report.skipped[label] = f"there is no user {username}"
         return {user: level for user, level in owners.items() if user not in unknown}
+
+    async def _exclude_namesakes(self, expected: Expected, hub: HubPackage) -> None:
+        """Report the owners who may be users that only share a name with an organization here."""
+        owners = expected.owners or {}
+        for name in sorted((owners.keys() & expected.organizations) - hub.owners.keys()):
+            if owners[name] == "full" and not await self._source.confirms_organization(name):
+                del owners[name]
+                self._report.differences[f"owner {name} of {expected.name}"] = (
+                    "is an organization on the hub, but may be a user in the source; if both are "
+                    f"the same team, run `mix hex.owner transfer {expected.name} {name}`"
+                )
 
     async def _import_release(
         self, expected: Expected, release: SourceRelease, hub: HubPackage

@@ -82,6 +82,9 @@ class Source(Protocol):
     async def owners(self, name: str) -> dict[str, str] | None:
         """Return each owner's level, or None if owners are not part of this import."""
 
+    async def confirms_organization(self, name: str) -> bool:
+        """Return whether the source has evidence that this owner is an organization."""
+
     async def tarball(self, name: str, release: SourceRelease) -> bytes | None:
         """Return the unverified tarball, or None if it is missing."""
 

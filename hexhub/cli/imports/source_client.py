@@ -254,6 +254,14 @@ class SourceClient:
                 }
         raise Unverifiable("the response is not a list of owners: check --api, or use --no-owners")
 
+    async def has_organization(self, name: str) -> bool:
+        """Whether the API returns this organization, which requires a member's key."""
+        url = f"{self.place.api}/orgs/{_quoted(name)}"
+        status, body = await self._fetch(url, JSON_SIZE_MAX, accept="application/json")
+        with suppress(ValueError, RecursionError, TypeError, KeyError):
+            return status == 200 and bool(json.loads(body)["name"] == name)
+        return False
+
     def _same(self, repository: str) -> None:
         self.repository = self.repository or repository
         if repository != self.repository:

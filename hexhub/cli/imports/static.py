@@ -61,6 +61,9 @@ class _Directory:
         self._docs = _list_files(folder, "docs/*.tar.gz")
         self.has_docs = bool(self._docs)
 
+    async def confirms_organization(self, name: str) -> bool:
+        return False
+
     async def owners(self, name: str) -> dict[str, str] | None:
         return None
 

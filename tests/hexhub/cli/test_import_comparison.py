@@ -488,6 +488,7 @@ async def test_an_organization_retains_its_public_package(scene, history):
     organization, scene.repository = scene.repository, "hexpm"
     name, owners = f"oak_{organization}", {"nora": "maintainer", organization: "full"}
     scene.source.add(package(name), owners=owners)
+    scene.source.files[f"/api/orgs/{organization}"] = json.dumps({"name": organization}).encode()
     if history != "none":
         assert (await scene.hub("--no-owners"))[0] == 0
     if history == "owner added on the hub":
@@ -514,3 +515,21 @@ async def test_an_organization_does_not_replace_a_maintainer_of_the_same_name(sc
     assert {row.username: row.level for row in scene.rows(Owner, name)} == {"nora": "full"}
     assert code == 10
     assert f"owner {organization} of {name}" in report["differences"]
+
+
+@pytest.mark.parametrize("status", [200, 401, 404])
+async def test_a_transfer_requires_evidence_of_an_organization(scene, status):
+    organization, scene.repository = scene.repository, "hexpm"
+    name, lookup = f"ash_{organization}", f"/api/orgs/{organization}"
+    scene.source.add(package(name), owners={organization: "full"})
+    scene.source.files[lookup] = b"<html>"
+    scene.source.statuses = {} if status == 200 else {lookup: status}
+    for more in (("--dry-run",), ()):
+        code, report = await scene.hub(*more)
+        assert (code, problems(report)) == (
+            10,
+            {"differences": {f"owner {organization} of {name}"}},
+        )
+    assert [row.username for row in scene.rows(Owner, name)] == ["mara"]
+    await scene.mara.put(f"/api/packages/{name}/owners/{organization}", {"transfer": True})
+    assert (await scene.hub())[0] == 0
