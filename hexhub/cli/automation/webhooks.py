@@ -15,9 +15,17 @@ from hexhub.cli.framework.node import Failed, Options, as_json, format_table, qu
 FORMATS = ("json", "slack", "teams", "discord")
 TEST_S = 15.0
 
+
+def _reject_empty(ctx: click.Context, param: click.Parameter, value: str | None) -> str:
+    """An unset variable must not select the webhooks that receive every organization's events."""
+    if value == "":
+        raise click.BadParameter("must not be empty; omit it for the hub's webhooks")
+    return value or ""
+
+
 organization_option = click.option(
     "--org",
-    default="",
+    callback=_reject_empty,
     metavar="NAME",
     help="Use this organization's webhooks. [default: the hub's]",
 )

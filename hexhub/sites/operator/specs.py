@@ -33,6 +33,19 @@ from hexhub.sites.operator import shapes, standard_names
 JSON = "application/json"
 BYTES = "application/octet-stream"
 ECHOED_LENGTH_MAX = 255
+RESTRICTIONS = (
+    "org",
+    "repository",
+    "package",
+    "upstream",
+    "pattern",
+    "requirement",
+    "workflow",
+    "environment",
+    "expires_on",
+    "from",
+)
+"""Omitting one of these widens a change. `project` is absent, because the CLI sends it empty."""
 _UNKNOWN_KEY = re.compile(r"Invalid enum value (.+) - at `key`")
 
 T = TypeVar("T")
@@ -138,6 +151,7 @@ def check_parameters(call: Call) -> None:
         parameters.reject_near_misses(call, *flags, known=known)
     if call.route.method != "GET":
         _reject_unknown_query(call, spec, flags)
+        _reject_empty_restrictions(call, spec)
     _reject_null_flags(call, flags)
     validation.check(
         {name: _problem(call.body.get(name), kind) for name, kind in spec.body.items()}
@@ -169,6 +183,16 @@ def _reject_unknown_query(call: Call, spec: Spec, flags: list[str]) -> None:
         accepted = ", ".join(known) or "none"
         shown = name[:ECHOED_LENGTH_MAX]
         raise BadRequest(f"Unknown query parameter {shown!a}. This route accepts: {accepted}.")
+
+
+def _reject_empty_restrictions(call: Call, spec: Spec) -> None:
+    """Raise BadRequest or Invalid, because an empty value is usually an unset variable."""
+    problem = "is empty: send a value, or omit it"
+    for name in RESTRICTIONS:
+        if call.query.get(name) == "" and not is_required(spec.query.get(name)):
+            raise BadRequest(f"{name} {problem}.")
+        if call.body.get(name) == "" and not is_required(spec.body.get(name)):
+            raise Invalid({name: problem})
 
 
 def _reject_null_flags(call: Call, flags: list[str]) -> None:

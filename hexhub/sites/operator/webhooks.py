@@ -5,7 +5,6 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.webhooks import webhooks as domain_webhooks
-from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Hook
@@ -51,8 +50,6 @@ async def index(call: Call) -> StreamResponse:
 )
 async def add(call: Call, *, org: Query[str | None]) -> object:
     """Create a webhook. Only this response contains its secret."""
-    if org == "":
-        raise BadRequest("org is empty. Name an organization, or omit org for a hub-wide webhook.")
     return await webhooks.add_from_body(call, operator_origin(call), org or "")
 
 

@@ -82,6 +82,10 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
         ("/admin/keys?expires_s=60", key, 400, "JSON body"),
         ("/admin/hooks?organization=acme", {"url": "http://127.0.0.1/hook"}, 400, "accepts: org"),
         ("/admin/hooks?org=", {"url": "http://127.0.0.1/hook"}, 400, "org is empty"),
+        ("/admin/retention/acme/run?package=", {}, 400, "package is empty"),
+        ("/admin/import/owner?repository=", {}, 400, "repository is empty"),
+        ("/admin/rules", {"kind": "allow", "pattern": "a", "requirement": ""}, 422, "is empty"),
+        ("/admin/publishers/acme/core", {"workflow": ""}, 422, "is empty"),
     ):
         response = await root.post(f"/api{path}", body)
         assert (response.status, named in response.body.decode()) == (status, True), response
@@ -94,3 +98,10 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
     # Earlier CLIs send `user` with every import request.
     owner = {"package": "missing", "username": "mara"}
     assert (await root.post("/api/admin/import/owner?user=mara", owner)).status == 404
+
+
+async def test_an_empty_org_creates_no_hub_wide_webhook(tmp_path):
+    async with operated(tmp_path, hook_hosts="127.0.0.1") as node:
+        refused = await node("hook", "add", "http://127.0.0.1/hook", "--org", "")
+        assert (refused.code, "must not be empty" in refused.err) == (2, True)
+        assert (await node("hook", "list", "--json")).out.strip() == "[]"
