@@ -47,12 +47,23 @@ EXEMPT = frozenset(
         "/oauth/device",
     }
 )
-"""The patterns of the forms that work without enrollment. All others require it."""
+"""The patterns of the forms whose every action works without enrollment."""
 
 
 def blocks(call: Call) -> bool:
     """Whether the request is a change that has to wait for the user's enrollment."""
-    return call.route.method != "GET" and call.route.pattern not in EXEMPT and otp.must_enroll(call)
+    return call.route.method != "GET" and not _is_exempt(call) and otp.must_enroll(call)
+
+
+def _is_exempt(call: Call) -> bool:
+    match call.route.pattern:
+        case "/dashboard/emails/{action}":
+            # Without confirmation emails, this action verifies the address immediately.
+            return call.path["action"] == "resend" and call.hub.confirm_addresses
+        case "/oauth/device/authorize" | "/oauth/authorize":
+            return call.body.get("decision") == "deny"
+        case pattern:
+            return pattern in EXEMPT
 
 
 def origin_page(call: Call | None) -> str:

@@ -10,6 +10,7 @@ import pytest
 
 from hexhub.formats import one_time_password
 from hexhub.schema import Mail, TwoFactor
+from tests.hexhub import grants
 from tests.hexhub.browser import Browser, Page
 from tests.hexhub.cli.commands import RemoteNode
 from tests.hexhub.grants import MIX, code, second_factor
@@ -180,3 +181,21 @@ async def test_administrators_see_who_has_not_enrolled(hub, mara):
     listed = await RemoteNode(hub, hub.folder, root.authorization)("user", "list", "--without-2fa")
     for text in (listed.out, (await browser.get("/admin/users?two_factor=off")).text):
         assert ("root@" in text, "mara@" in text) == (True, False)
+
+
+async def test_denying_a_device_requires_no_enrollment(hub, browser):
+    hub.hub.access_settings.require_two_factor = True
+    started, action = await grants.device(hub, "api:read"), "/oauth/device/authorize"
+    await browser.send(f"{action}?user_code={started['user_code']}", action, decision="deny")
+    assert (await grants.poll(hub, started["device_code"])).value["error"] == "access_denied"
+
+
+@pytest.mark.parametrize("sends_link", [True, False])
+async def test_only_resending_a_verification_link_requires_no_enrollment(hub, browser, sends_link):
+    settings, page = hub.hub.access_settings, "/dashboard/emails"
+    settings.confirm_addresses = True
+    await browser.send(page, page, email="second@example.org")
+    settings.require_two_factor, settings.confirm_addresses = True, sends_link
+    resent = await browser.send(page, f"{page}/resend")
+    assert resent.location.startswith(f"{page}?sent=" if sends_link else "/dashboard/security")
+    assert (await browser.send(page, f"{page}/remove")).location.startswith("/dashboard/security")
