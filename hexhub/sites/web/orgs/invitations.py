@@ -82,9 +82,9 @@ def _token_hash(call: Call) -> str:
     return call.hub.secret_hash(str(call.parameter("key") or ""))
 
 
-def _sign_in_url(call: Call) -> str:
+def _sign_in_url(call: Call, page: str = "/login") -> str:
     """Return the URL that signs in and comes back to this invitation."""
-    return return_paths.with_return("/login", f"/invitation?key={call.parameter('key')}")
+    return return_paths.with_return(page, f"/invitation?key={call.parameter('key')}")
 
 
 def _offer(call: Call, errors: Errors, status: int = 200) -> Response:
@@ -99,6 +99,8 @@ def _offer(call: Call, errors: Errors, status: int = 200) -> Response:
         already=invitations.ALREADY_MEMBER if organizations.role_includes(role, row.role) else None,
         key=call.parameter("key"),
         sign_in_url=_sign_in_url(call),
+        provider=call.hub.auth.sso.settings,
+        sso_url=_sign_in_url(call, "/login/sso"),
         errors=errors,
         username=form_text(call, "username"),
         email=form_text(call, "email") or row.address,

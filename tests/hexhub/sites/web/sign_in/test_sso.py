@@ -359,3 +359,15 @@ async def test_without_a_provider_nothing_is_there(tmp_path):
         assert "Sign in with" not in (await browser.get("/login")).text
         for path in ("/login/sso", "/login/sso/callback", "/login/sso/account"):
             assert (await browser.get(path)).status == 404
+
+
+async def test_an_invitation_offers_sso_before_a_password(hub, acme):
+    owner = await hub.user("petra")
+    await hub.organization("shop", owner)
+    invited = await owner.post("/api/orgs/shop/invitations", {"email": "mara@acme.example"})
+    link = re.findall(r'/invitation\?key=[^"]+', invited.body.decode())[0]
+    browser = Browser(hub)
+    before_form = (await browser.get(link)).text.partition('action="/invitation"')[0]
+    started = await browser.get(re.findall(r'href="(/login/sso[^"]+)', before_form)[0])
+    returned = await browser.get(acme.visit(started.location).removeprefix(hub.hub.url))
+    assert "Join as mara" in (await browser.open(returned.location)).text
