@@ -129,6 +129,11 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
     bulk_revocation.revoke(tx, f"user:{user.username}", ACCOUNT, now)
     tx.put(msgspec.structs.replace(user, disabled=True))  # excludes the user from the report emails
     offboarding.offboard(tx, origin, user.username, now)
+    for member in users.organizations(tx, user.username):
+        organization = organizations.find(tx, member.organization)
+        organizations.audit_membership(
+            tx, origin, "organization.member.remove", organization, user, None, now
+        )
     cascade.delete(tx, user, now, keep=(Key, Token))  # the revocation deletes these
     tx.put(FormerUser(username=user.username, deleted_at=now))
     audit.record(tx, origin, "user.delete", audit_params.user(user), now, user=user.username)

@@ -67,3 +67,12 @@ async def test_a_suspended_administrator_is_not_the_last_administrator(hub):
     with pytest.raises(Invalid) as refused:
         await transact(accounts.delete, OPERATOR, "mara", hub.clock.now())
     assert refused.value.errors == {"username": "mara is the last administrator of this hub"}
+
+
+async def test_deleting_an_account_is_an_event_of_its_organizations(hub):
+    owner, _ = await hub.user("petra"), await hub.user("quinn")
+    await hub.organization("shop", owner, quinn="read")
+    await hub.hub.store.transact(accounts.delete, OPERATOR, "quinn", hub.clock.now())
+    records = (await owner.get("/api/orgs/shop/audit-logs")).value
+    (removal,) = [each for each in records if each["action"] == "organization.member.remove"]
+    assert removal["params"]["user"]["username"] == "quinn"
