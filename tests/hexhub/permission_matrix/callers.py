@@ -361,7 +361,7 @@ class World:
         return str(json.loads(answer.body)["access_token"])
 
     async def _browsers(self) -> None:
-        self.browsers.append(await self._with_form(Caller("nobody"), "/login"))
+        self.browsers.append(await self.with_form(Caller("nobody"), "/login"))
         for name in ("boss", "writer", "reader", "stranger", "keeper", "operator"):
             self.browsers.append(await self.sign_in(name))
         ended = await self.sign_in("reader")
@@ -373,13 +373,13 @@ class World:
 
     async def sign_in(self, name: str) -> Caller:
         """A browser in which this person has just given the password."""
-        visitor = await self._with_form(Caller(name, person=name), "/login")
+        visitor = await self.with_form(Caller(name, person=name), "/login")
         entered = await self.site.send("/login", visitor, {"username": name, "password": PASSWORD})
         assert entered.status == 303, entered
         headers = {"Cookie": entered.cookies, "Accept": "text/html"}
-        return await self._with_form(replace(visitor, headers=headers), "/dashboard")
+        return await self.with_form(replace(visitor, headers=headers), "/dashboard")
 
-    async def _with_form(self, caller: Caller, path: str) -> Caller:
+    async def with_form(self, caller: Caller, path: str) -> Caller:
         """The caller with what its forms carry."""
         headers = {"Accept": "text/html", **caller.headers}
         if "Cookie" not in headers:

@@ -1,11 +1,12 @@
 """No route or MCP tool shows hidden content, to any kind of caller, in any read mode.
 
-Each read is first sent by an authorized caller, and must succeed. A change is the matrix's request,
-which must be refused for its caller and not for its content. A route that is not in the matrix, or
+Each request is also sent by an authorized caller, and must succeed. Reads are generated from the
+matrix. Changes, and reads that need preparation, are in `steps`. A route without a valid request, or
 a tool that is not in TOOL_CALLS, fails the test.
 """
 
 import re
+from contextlib import asynccontextmanager
 from dataclasses import replace
 
 import pytest
@@ -24,28 +25,35 @@ from tests.hexhub.permission_matrix.hidden_content import (
     markers_in,
     may_know,
 )
+from tests.hexhub.permission_matrix.probe import (
+    Probe,
+    callers_of,
+    control_of,
+    named,
+    read,
+    set_read_mode,
+)
 from tests.hexhub.permission_matrix.requests import (
     all_requests,
     in_process,
     is_let_in,
-    send_request,
     with_input,
 )
+from tests.hexhub.permission_matrix.routes import API_AGAIN, no_one
+from tests.hexhub.permission_matrix.steps import accounts, hub, organizations, packages
+from tests.ports import free_port
+from tests.support import provider
 from tests.support.source_registry import PEM, Registry
 
 pytestmark = [pytest.mark.release, pytest.mark.asyncio(loop_scope="module")]
 
-CLIENTS = (
-    "nobody",
-    "revoked key",
-    "revoked token",
-    "key of the disabled",
-    "feed link",
-    "key of keeper",
-    "key of reader",
-    "job of pub",
+STEPS = (
+    *packages.STEPS,
+    *organizations.STEPS,
+    *accounts.STEPS,
+    *hub.STEPS,
+    packages.remove_content,
 )
-BROWSERS = ("nobody", "signed out", "stranger", "reader")
 HOSTED = ("pub", "acme/sec")
 TOOL_CALLS = {
     "search_packages": [{"query": "quokka"}],
@@ -89,7 +97,7 @@ URLS = {
     "/admin/kept/{name}": ["/admin/kept/plug"],
 }
 """Replace the matrix's request, where a route has several views or needs other parameters."""
-UNAVAILABLE = {
+NEED_PREPARATION = {
     # Static and mirrored files
     *("/assets/{file}", "/help/{guide}", "/installs/{file*}", "/builds/{file*}"),
     *("/repo/installs/{file*}", "/repo/builds/{file*}", "/sources/{location*}"),
@@ -98,35 +106,38 @@ UNAVAILABLE = {
     # Steps of a sign-in, redirects and the 404 page
     *("/login/confirm/link", "/oauth/authorize", "/oauth/device/authorize", "/l/{code}"),
     *("/dev/dashboard", "/dev/dashboard/{rest*}", "/{path*}"),
-    # Administration, whose pipelines refuse other callers before the handler runs
+    # Administration
     *("/admin/jobs/{id}", "/admin/jobs/{id}/live", "/api/admin/backups"),
     *("/api/admin/jobs/{id}", "/api/admin/jobs/{id}/result", "/api/admin/sources/bytes"),
 }
-"""GET routes that have nothing to return on this hub. They are searched, but have no control."""
+"""GET routes that have nothing to return on this hub. A step prepares and requests each."""
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def world(tmp_path_factory):
-    folder, upstream, vendor = (
-        tmp_path_factory.mktemp("leaks"),
-        Registry("hexpm"),
-        Registry("vendor"),
-    )
+    async with planted(tmp_path_factory.mktemp("leaks")) as world:
+        yield world
+
+
+@asynccontextmanager
+async def planted(folder, **settings):
+    upstream, vendor = Registry("hexpm"), Registry("vendor")
     upstream.add(package("plug"), docs=docs())
     for name in ("paid", "sec"):
         vendor.add(package(name, VERSION, "zzmembervendor"), docs=docs("zzmembervendor"))
     (folder / "upstream.pem").write_bytes(PEM)
     with upstream.build().serve() as url, vendor.build().serve() as vendor_url:
-        settings = {f"upstream{part}_url": url for part in ("", "_repo", "_api", "_builds")}
+        settings |= {f"upstream{part}_url": url for part in ("", "_repo", "_api", "_builds")}
         async with in_process(
             folder,
             upstream_enabled="true",
             dependency_check="upstream",
-            hook_hosts="127.0.0.1",
+            hexhub_hook_hosts="127.0.0.1",
             upstream_public_key_file=str(folder / "upstream.pem"),
             readme_pictures="false",
             **settings,
         ) as world:
+            world.upstream = upstream
             world.ids = await hidden_content.plant(world, vendor_url)
             await world.boss("GET", f"/upstreams/vendor/{VENDOR_FILE}")
             await world.boss("GET", "/tarballs/plug-1.0.0.tar")
@@ -152,27 +163,8 @@ async def other_outsiders(world):
 
 @pytest.fixture(params=BY_SETTING)
 def mode(request, world):
-    world.hub.hub.access_settings.anonymous_read = request.param
-    world.hub.hub.topics.invalidate_all()
+    set_read_mode(world, request.param)
     return request.param
-
-
-def named(callers, names):
-    by_name = {each.name: each for each in callers}
-    return [by_name[name] for name in names]
-
-
-def callers_of(world, asked):
-    clients, browsers = named(world.callers, CLIENTS), named(world.browsers, BROWSERS)
-    if asked.site == "pages":
-        return browsers
-    return [*clients, *world.outsiders, *(browsers if asked.site == "docs" else ())]
-
-
-def control_of(world, asked):
-    callers = world.browsers if asked.site == "pages" else world.callers
-    able = (each for each in callers if each.alive and each.person in ("boss", "operator"))
-    return next(filter(asked.expected.who, able), None)
 
 
 async def reads(world):
@@ -192,7 +184,7 @@ async def reads(world):
             asked = with_input(asked, path=path, query="?org=acme&repository=acme&package=sec")
         if asked.again and asked.site == "api":
             continue  # the same handler and pipeline, without /api
-        if asked.method == "GET":
+        if asked.method == "GET" and asked.pattern not in NEED_PREPARATION:
             for url in URLS.get(asked.pattern, [None]):
                 yield replace(asked, url=url)
             if asked.site in ("repository", "docs") and re.search("/(repos|git)/", asked.pattern):
@@ -218,17 +210,6 @@ async def reads(world):
                 yield replace(fetch, url=f"{remote}/git-upload-pack")
 
 
-async def read(world, asked, caller):
-    """Follow redirects within the hub. Returns the last response, and the markers in all."""
-    response, found, hub_url = await send_request(world, asked, caller), set(), world.hub.hub.url
-    while True:
-        found |= markers_in(response.body + response.headers.encode())
-        target = response.location.removeprefix(hub_url)
-        if not target.startswith("/") or target.startswith("/login"):
-            return response, found
-        response = await world.site.ask("GET", target, caller.headers)
-
-
 def succeeded(response):
     return response.status < 300 and b'"isError":true' not in response.body
 
@@ -241,7 +222,7 @@ async def test_reads_show_only_what_the_caller_may_know(world, mode):
         if control := control_of(world, asked):
             response, found = await read(world, asked, control)
             shown |= found
-            if succeeded(response) == (asked.pattern in UNAVAILABLE):
+            if not succeeded(response):
                 problems.append(f"{title}: the control got {response.status} {response.body[:90]}")
         for caller in callers_of(world, asked):
             _, found = await read(world, asked, caller)
@@ -251,10 +232,35 @@ async def test_reads_show_only_what_the_caller_may_know(world, mode):
     assert shown == PLANTED - {hidden_content.WEBHOOK_PATH}
 
 
-async def test_refused_changes_show_nothing(world, mode):
+def needs_step(asked):
+    if asked.method == "GET" and asked.pattern in NEED_PREPARATION:
+        return True
+    return not asked.again and (asked.method != "GET" or asked.expected.who is no_one)
+
+
+async def test_valid_changes_are_refused_and_show_nothing(tmp_path):
+    features = {
+        "registration": "open",
+        "hexhub_backup_dir": str(tmp_path / "backups"),
+        "smtp_url": f"smtp://127.0.0.1:{free_port()}",
+    }
+    async with (
+        provider.providing() as sso,
+        planted(tmp_path, **features, **provider.settings(sso)) as world,
+    ):
+        world.provider, sso.now = sso, world.hub.clock.now
+        probe = Probe(world)
+        for step in STEPS:
+            await step(probe)
+        assert not probe.problems, "\n".join(probe.problems)
+    assert {str(each) for each in all_requests() if needs_step(each)} - probe.covered == set()
+
+
+async def test_disabled_routes_and_wider_requests_are_refused(world, mode):
     problems = []
     for asked in all_requests():
-        if asked.method == "GET" or asked.again:
+        is_selected = asked.expected.who is no_one or asked.expected in API_AGAIN.values()
+        if asked.method == "GET" or asked.again or not is_selected:
             continue
         for caller in callers_of(world, asked):
             if caller in world.outsiders or asked.expected.who(caller):

@@ -101,7 +101,7 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
 
 
 async def test_an_empty_org_creates_no_hub_wide_webhook(tmp_path):
-    async with operated(tmp_path, hook_hosts="127.0.0.1") as node:
+    async with operated(tmp_path) as node:
         refused = await node("hook", "add", "http://127.0.0.1/hook", "--org", "")
         assert (refused.code, "must not be empty" in refused.err) == (2, True)
         assert (await node("hook", "list", "--json")).out.strip() == "[]"

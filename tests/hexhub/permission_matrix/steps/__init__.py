@@ -1,0 +1,1 @@
+"""Valid requests for the routes that change data or need preparation. Each module lists its STEPS."""
