@@ -1,10 +1,10 @@
 """A user links to a new provider under 0.5.0, and retains the replaced directory's groups."""
 
-from datetime import UTC, datetime
 from types import SimpleNamespace
 
 from aiohttp import ClientSession, TCPConnector
 
+from hexhub.clock import Clock
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person
 from tests.hexhub.sites.scim.directory import PASSWORD, Directory
@@ -42,7 +42,7 @@ async def replace_provider(node, directory, new):
 
 async def test_inherited_groups_are_retained_listed_and_removed(tmp_path):
     with issuing_beside(provider.providing) as old, issuing_beside(provider.providing) as new:
-        old.now = new.now = lambda: datetime.now(UTC)
+        old.now = new.now = Clock().now
         settings = {name.upper(): value for name, value in provider.settings(old).items()}
         members = start(tmp_path, 1, together=False, root=releases.check_out(RELEASE), **settings)
         try:
