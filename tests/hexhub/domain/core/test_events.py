@@ -203,6 +203,8 @@ NOT_CHANGES = {
     "removed_groups.add": "what the directory says; what it gives has records",
     "removed_groups.discard": "what the directory says; what it gives has records",
     "removed_groups.expire": "old rows",
+    "unattributed_groups.delete_members": "memberships that grant no account a role",
+    "unattributed_groups.revoke": "a part of a change",
     "sessions.record_uses": "a count",
     "settings.put_once": "what a hub makes at its first start",
     "short_urls.shorten": "an address by another name",
