@@ -158,6 +158,7 @@ NOT_CHANGES = {
     "removals.RemovePackage": "follows from a change",
     "sources.evict_for_quota": "the mirror's own work",
     "sources.record_file": "the mirror's own work",
+    "sources.record_access": "the mirror's own work",
     "sources.record_repository": "the mirror's own work",
     "sources.record_uses": "the mirror's own work",
     "upstreams.RemoveUpstream": "follows from a change",
