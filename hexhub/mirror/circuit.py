@@ -54,6 +54,11 @@ class Circuit:
         paused = self._retry_after is not None and self._now() < self._retry_after
         return self._until is not None and not paused
 
+    @property
+    def is_at_threshold(self) -> bool:
+        """Whether the circuit is closed, and one more failure opens it."""
+        return self._until is None and self._failures + 1 >= FAILURES_MAX
+
     def retry_after_s(self, seconds: float) -> int:
         """Round `seconds` for Retry-After. In a long outage, raise it to stop automatic retries."""
         since = self._failing_since

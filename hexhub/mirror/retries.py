@@ -24,8 +24,17 @@ DELAY_MAX_S = 30.0
 class Retryable(Exception):
     """`connecting` is true if no connection was established. `after_s` is the Retry-After."""
 
-    def __init__(self, text: str, *, connecting: bool = False, after_s: float | None = None):
+    def __init__(
+        self,
+        text: str,
+        *,
+        connecting: bool = False,
+        rate_limited: bool = False,
+        after_s: float | None = None,
+    ):
         super().__init__(text)
+        self.concerns_server = connecting or rate_limited
+        """Any other failure may concern only the requested file."""
         self.connecting = connecting
         self.after_s = after_s
 
@@ -40,7 +49,9 @@ def check_status(response: ClientResponse, clock: Clock) -> None:
     """Raise Retryable for a rate limit or a server error."""
     if response.status == 429 or response.status >= 500:
         after_s = http_client.retry_after_s(response, clock.now())
-        raise Retryable(f"status {response.status}", after_s=after_s)
+        raise Retryable(
+            f"status {response.status}", rate_limited=response.status == 429, after_s=after_s
+        )
 
 
 async def retry(send: Callable[[], Awaitable[T]], settings: UpstreamSettings, clock: Clock) -> T:

@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractContextManager, AsyncExitStack
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Literal, TypeAlias, TypeVar, get_args
 
@@ -22,10 +23,10 @@ from hexhub.clock import Clock
 from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
 from hexhub.formats.checksum import sha256
 from hexhub.mirror import retries
-from hexhub.mirror.circuit import Circuit
 from hexhub.mirror.connection_slots import ConnectionSlots
 from hexhub.mirror.latency import Latency
 from hexhub.mirror.retries import Retryable
+from hexhub.mirror.site_circuit import SiteCircuit
 from hexhub.outbound import http_client
 from hexhub.schema import PUBLIC
 from hexhub.storage import Spooled
@@ -40,7 +41,8 @@ STALL_S = 15.0
 BUILD_S = 600.0
 """Minimum total timeout for a build (OTP is about 100 MB). The read timeout still applies."""
 PROBE_TIMEOUT_S = 4.0
-PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "installs/hex.csv"}
+PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "public_key"}
+"""An upstream hub responds to these without its own upstream. A 404 is a response too."""
 REDIRECTS_MAX = 3
 PIECE = 256 * 1024
 SMALL = 256 * 1024
@@ -131,11 +133,13 @@ class Upstream:
     def __init__(self, settings: UpstreamSettings, spool: Spool, clock: Clock) -> None:
         now, self._clock = clock.now, clock
         self.settings = settings
-        self.circuits: dict[Site, Circuit] = {site: Circuit(now) for site in get_args(Site)}
+        self.circuits: dict[Site, SiteCircuit] = {
+            site: SiteCircuit(now, partial(self._send_probe, site)) for site in get_args(Site)
+        }
         """One per site, so that the API's rate limit cannot stop downloads."""
         self.circuit = self.circuits["repo"]
         """The breaker that health checks and metrics report."""
-        self.list_circuit = Circuit(now)
+        self.list_circuit = SiteCircuit(now, partial(self._send_probe, "repo"))
         """For `names` and `versions`, so that failing polls cannot stop downloads either."""
         self._latencies: dict[Site, Latency] = {site: Latency(now) for site in get_args(Site)}
         self.results: Counter[str] = Counter()
@@ -210,9 +214,9 @@ class Upstream:
             return await retries.retry(send, self.settings, self._clock)
         except Retryable as failed:
             circuit = self._circuit(site, path)
-            raise circuit.give_up("the upstream", failed, self.settings.retry_delay_s) from None
+            raise circuit.give_up_on(path, failed, self.settings.retry_delay_s) from None
 
-    def _circuit(self, site: Site, path: str) -> Circuit:
+    def _circuit(self, site: Site, path: str) -> SiteCircuit:
         return self.list_circuit if _is_list(site, path) else self.circuits[site]
 
     async def probe(self) -> None:
@@ -225,24 +229,30 @@ class Upstream:
             *(self._probe(*each) for each in self.circuits.items()),
         )
 
-    async def _probe(self, site: Site, circuit: Circuit) -> None:
+    async def _probe(self, site: Site, circuit: SiteCircuit) -> None:
         latency = self._latencies[site]
         is_doubted = latency.needs_probe and circuit is self.circuit and circuit.state == "closed"
         if self.settings.offline or not (circuit.needs_probe or is_doubted):
             return
         latency.needs_probe = False
+        failed = await self._send_probe(site)
+        if failed is None:
+            circuit.succeeded()
+        elif failed.after_s is not None:
+            circuit.open(str(failed), failed.after_s)
+
+    async def _send_probe(self, site: Site) -> Retryable | None:
+        """Return None if a site responds, or else its failure."""
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_S), AsyncExitStack() as stack:
                 await self._request(site, PROBE_PATHS[site], stack, SMALL, {})
-        except TimeoutError:
-            return
+        except TimeoutError as error:
+            return Retryable.from_error(error)
         except Retryable as failed:
-            if failed.after_s is not None:
-                circuit.open(str(failed), failed.after_s)
-            return
+            return failed
         except (NotFound, BadUpstreamResponse):
             pass  # the upstream responded
-        circuit.succeeded()
+        return None
 
     async def _consume(self, fetched: Fetched, take: Callable[[Fetched], Awaitable[T]]) -> T:
         try:
@@ -263,13 +273,14 @@ class Upstream:
 
         Returns the response body, valid until the stack closes, or None if it is unchanged.
         """
+
+        async def request() -> Fetched | None:
+            with tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}):
+                traced = headers | tracing.external_context_headers()
+                return await self._request(site, path, stack, size_max, traced)
+
         try:
-            with (
-                self._circuit(site, path).guard(),
-                tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}),
-            ):
-                headers = headers | tracing.external_context_headers()
-                result = await self._request(site, path, stack, size_max, headers)
+            result = await self._circuit(site, path).send(path, request)
         except Retryable:
             self.results["failed"] += 1
             raise

@@ -18,8 +18,10 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from hexhub.clock import Clock, utc_now
 from hexhub.errors import BadUpstreamResponse, NotFound, Unreachable
+from hexhub.mirror.circuit import FAILURES_MAX
 from hexhub.mirror.upstream import Fetched, Upstream, UpstreamSettings
 from hexhub.storage.spool import Spool
+from tests.support.clock import ManualClock
 
 Answer = Callable[[BaseRequest], Awaitable[StreamResponse]]
 
@@ -38,14 +40,16 @@ async def serving(answer: Answer, context: ssl.SSLContext | None = None) -> Asyn
 
 
 @asynccontextmanager
-async def asking(url: str, folder: Path, **settings: object) -> AsyncIterator[Upstream]:
+async def asking(
+    url: str, folder: Path, clock: Clock | None = None, **settings: object
+) -> AsyncIterator[Upstream]:
     made = UpstreamSettings(
         urls={"repo": url, "api": url, "builds": url},
         wait_s=1.0,
         retry_delay_s=0.001,
         **settings,  # type: ignore[arg-type]
     )
-    upstream = Upstream(made, Spool(folder / "spool"), Clock())
+    upstream = Upstream(made, Spool(folder / "spool"), clock or Clock())
     try:
         yield upstream
     finally:
@@ -292,3 +296,32 @@ async def test_an_upstream_that_is_not_open_says_what_it_wants(
     async with serving(answer) as url, asking(url, tmp_path, auth_key=key) as upstream:
         with pytest.raises(BadUpstreamResponse, match=f"the upstream {said} UPSTREAM_AUTH_KEY"):
             await upstream.fetch("repo", "names", _bytes, size_max=100)
+
+
+@pytest.mark.parametrize("headers", [{}, {"Retry-After": "120"}], ids=["plain", "retry-after"])
+@pytest.mark.parametrize(
+    ("status", "prefix", "state"),
+    [(503, "/bad", "closed"), (503, "/", "open"), (429, "/bad", "open")],
+)
+async def test_only_a_failure_of_the_upstream_suspends_other_files(
+    tmp_path, headers, status, prefix, state
+):
+    seen = []
+
+    async def answer(request):
+        seen.append(request.path)
+        fails = request.path.startswith(prefix)
+        return Response(status=status, headers=headers) if fails else Response(text="good")
+
+    clock = ManualClock()
+    clock.stop()
+    async with serving(answer) as url, asking(url, tmp_path, clock, retry_attempts=0) as upstream:
+        for number in list(range(8)) * 8:
+            with pytest.raises(Unreachable):
+                await upstream.fetch("repo", f"bad{number}", _bytes, size_max=100)
+        assert upstream.circuit.state == state
+        assert seen.count("/bad0") <= (1 if headers else FAILURES_MAX)
+        if state == "closed":
+            assert await upstream.fetch("repo", "good", _bytes, size_max=100) == b"good"
+        else:
+            assert len(seen) <= FAILURES_MAX + 1
