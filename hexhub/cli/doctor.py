@@ -25,6 +25,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.maintenance.tables import check_tables
+from hexhub.cli.mirroring.evicted_prefetches import check_prefetches
 from hexhub.cli.mirroring.source_requests import check_git
 from hexhub.cli.mirroring.upstream import check_upstreams
 from hexhub.cli.packages.package import SERVE_AGAIN
@@ -94,6 +95,7 @@ def _check_hub(options: Options, skipped: set[str]) -> Iterator[Finding]:
         ("names", check_withheld_names),
         ("name clashes", check_removed_names),
         ("mirror", check_rejected_files),
+        ("mirror", check_prefetches),
         ("sources", check_git),
     ):
         try:

@@ -111,6 +111,7 @@ ROUTES = {
     "POST /mirror/removed": Behavior(Scope.NODE_STATE, idempotent=True),
     "GET /mirror/facts": Behavior(Scope.NODE_STATE),
     "POST /mirror/facts": Behavior(Scope.NODE_STATE, idempotent=True),
+    "GET /mirror/evicted": Behavior(Scope.NODE_STATE),
     "GET /mirror/rejected": Behavior(Scope.NODE_STATE),
     "POST /mirror/advisories": Behavior(idempotent=True),
     "POST /mirror/resolve": Behavior(idempotent=True),

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import heapq
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from datetime import datetime, timedelta
 from itertools import islice, takewhile
 from typing import TYPE_CHECKING
@@ -274,6 +274,14 @@ class CacheIndex:
         """Write the row of every file served so far. Returns False on a cluster error."""
         await self.wait_until_all_stored()
         return await self._write_pending()
+
+    async def commit(self, paths: Iterable[str]) -> None:
+        """Write the pending rows of these stored files. Raises ClusterError."""
+        for path in paths:
+            while path in self._waiting:
+                async with self._writing:
+                    if path in self._waiting:
+                        await self._write_rows(self._next_batch())
 
     async def _write_pending(self) -> bool:
         """Write pending rows. On a cluster error, keep them pending and return False."""

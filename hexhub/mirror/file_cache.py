@@ -6,14 +6,13 @@ fails. A file that the signed lists confirm counts as fresh. A fetch continues w
 disconnect.
 
 Waiting requests are bounded in number and time, and failures are cached for a few seconds.
-Revalidation times are local to each node, because replicating them would fill the Raft log.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -31,7 +30,8 @@ from hexhub.mirror.fetch_coordinator import FetchCoordinator, ValidatedFile
 from hexhub.mirror.object_writer import ObjectWriter
 from hexhub.mirror.rejections import Rejections
 from hexhub.mirror.upstream import SMALL, Fetched, Site, Upstream
-from hexhub.schema import CachedFile, RetainedFlags, UpstreamRemoval
+from hexhub.mirror.validation_times import ValidationTimes
+from hexhub.schema import CachedFile, RetainedFlags
 from hexhub.storage import Spooled, Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
@@ -100,6 +100,14 @@ class CacheResult:
     """Whether the signed lists confirmed the file. It then stays fresh as long as they do."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Fetch:
+    outcome: asyncio.Future[CachedFile]
+    began: float
+    peer_max_age: timedelta
+    """The age up to which it accepts the responsible member's copy."""
+
+
 class FileCache:
     def __init__(
         self,
@@ -108,6 +116,7 @@ class FileCache:
         storage: Storage,
         small: SmallBlobs,
         clock: Clock,
+        validations: ValidationTimes,
     ) -> None:
         self._upstream = upstream
         self._copies = copies
@@ -115,12 +124,10 @@ class FileCache:
         self._small = small
         self.now = clock.now
         self._timings = clock.timings
-        self._fetches: dict[str, tuple[asyncio.Future[CachedFile], float]] = {}
-        """The running fetches by path, and when they began."""
+        self._fetches: dict[str, _Fetch] = {}
         self._tasks: set[asyncio.Task[Any]] = set()
         self._confirming: dict[str, asyncio.Task[bool]] = {}
-        self._checked: LRUCache[str, tuple[bytes, datetime]] = LRUCache(REMEMBERED_MAX)
-        """Checksum and time of each file's latest validation."""
+        self.validations = validations
         self._etags: LRUCache[str, tuple[bytes, str | None]] = LRUCache(REMEMBERED_MAX)
         """Checksum and latest ETag of files whose ETag changed although their content did not."""
         self._absent: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
@@ -131,8 +138,8 @@ class FileCache:
         self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
         self.coordinator: FetchCoordinator | None = None
         """Deduplicates fetches across cluster members."""
-        self.on_removals: Callable[[Iterable[UpstreamRemoval]], None] = lambda removals: None
-        """Receives the removals that another member sent with a file."""
+        self.on_peer_file: Callable[[ValidatedFile], None] = lambda vouched: None
+        """Receives each file that another member provides."""
         self.answers: Counter[str] = Counter()
         """Responses by state."""
 
@@ -249,7 +256,8 @@ class FileCache:
             return await self._refetched(row, kind, at)
         age = self.age(row)
         if newer_than is not None and self.checked_at(row) <= newer_than:
-            return await self._revalidated(row, kind, at)
+            max_age = min(PEER_MAX_AGE, self.now() - newer_than)
+            return await self._revalidated(row, kind, at, peer_max_age=max_age)
         if listed is not None and listed.row.checksum == row.checksum:
             age = min(age, max(timedelta(), self.now() - listed.checked_at))
             return CacheResult(row, "hit", age, listed=True)
@@ -260,9 +268,9 @@ class FileCache:
         expired = age >= kind.fresh + kind.stale
         # After a 404, the file may have been removed, which is worth waiting for.
         if expired and (patient or path in self._absent or not self._upstream.is_slow(kind.site)):
-            return await self._revalidated(row, kind, at)
+            return await self._revalidated(row, kind, at, peer_max_age=kind.fresh)
         with suppress(Unavailable):  # too many fetches; the next request tries again
-            self._start_fetch(path, kind, at, FETCHES_MAX // 2)
+            self._start_fetch(path, kind, at, FETCHES_MAX // 2, kind.fresh)
         return CacheResult(row, "stale", age, failed=expired)
 
     async def _fetch_on_miss(self, path: str, kind: CachePolicy, at: str) -> CachedFile:
@@ -289,8 +297,13 @@ class FileCache:
             return CacheResult(row, "stale", self.age(row), failed=True)
         wait_s = wait_s or self._upstream.settings.wait_s
         try:
-            fetch = self._start_fetch(row.path, kind, at, FETCHES_MAX // 2, peer_max_age)
-            new = await _wait_for(fetch, wait_s)
+            oldest = self.now() - peer_max_age
+            while True:
+                fetch = self._start_fetch(row.path, kind, at, FETCHES_MAX // 2, peer_max_age)
+                new = await _wait_for(fetch, wait_s)
+                # A fetch that was already running may have accepted an older copy from a member.
+                if fetch.peer_max_age <= peer_max_age or self.checked_at(new) >= oldest:
+                    break
         except NotFound as error:
             # Object stores report permission errors the same way, so a removal needs confirmation.
             if kind.removed is not None:
@@ -332,7 +345,7 @@ class FileCache:
         at: str,
         limit: int,
         peer_max_age: timedelta = PEER_MAX_AGE,
-    ) -> tuple[asyncio.Future[CachedFile], float]:
+    ) -> _Fetch:
         """The running fetch of a path, or a new one. Raises Unavailable at `limit` fetches."""
         fetch = self._fetches.get(path)
         if fetch is None:
@@ -340,7 +353,7 @@ class FileCache:
                 raise Unavailable("too many files are being fetched from the upstream", 5)
             loop = asyncio.get_running_loop()
             outcome: asyncio.Future[CachedFile] = loop.create_future()
-            fetch = self._fetches[path] = (outcome, loop.time())
+            fetch = self._fetches[path] = _Fetch(outcome, loop.time(), peer_max_age)
             self._spawn(self._run(path, kind, at, outcome, peer_max_age))
         return fetch
 
@@ -361,7 +374,7 @@ class FileCache:
             self._failed.pop(path, None)
             checked_at = min(checked_at or self.now(), self.now())
             self.rejections.end(row, checked_at)
-            self._checked[path] = (row.checksum, checked_at)
+            self.validations.put(row, checked_at)
             self._fetches.pop(path, None)
             outcome.set_result(row)
 
@@ -410,7 +423,7 @@ class FileCache:
                     responded()
         if vouched is None:
             return None
-        self.on_removals(vouched.removals)
+        self.on_peer_file(vouched)
         own = self._copies.get(path)
         if own is not None and own.checksum == vouched.row.checksum:
             return ValidatedFile(own, max(vouched.checked_at, self.checked_at(own)))
@@ -444,11 +457,11 @@ class FileCache:
 
         Unless that member stores the body itself, this returns once the object is durable here.
         """
-        if kind.is_list and newer_than is not None:
-            max_age = self.now() - newer_than
-            copy = await self.refresh(path, kind, max_age, PEER_LIST_WAIT_S)
+        if newer_than is None:
+            copy = await self.look_up(path, kind)
         else:
-            copy = await self.look_up(path, kind, newer_than)
+            wait_s = PEER_LIST_WAIT_S if kind.is_list else self._upstream.settings.wait_s
+            copy = await self.refresh(path, kind, self.now() - newer_than, wait_s)
         if copy.failed:
             raise Unreachable("this member cannot reach the upstream")
         body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
@@ -601,14 +614,14 @@ class FileCache:
             return old, False
         retained = await kind.verify(path, fetched, old)
         self._absent.pop(path, None)
-        self._checked.pop(path, None)
+        self.validations.discard(path)
         row = self._row_of(path, fetched, min(vouched_at, self.now()), retained)
         await self._store_and_index(row, fetched.held, old)
         return row, True
 
     def evict(self, path: str) -> None:
         """Evict a file, along with any cached 404 or failure for its path."""
-        self._checked.pop(path, None)
+        self.validations.discard(path)
         self._absent.pop(path, None)
         self._failed.pop(path, None)
         self.rejections.discard(path)
@@ -624,8 +637,7 @@ class FileCache:
 
     def checked_at(self, row: CachedFile) -> datetime:
         """Return when a file was last validated upstream, as known to this node."""
-        checksum, checked_at = self._checked.get(row.path, (None, None))
-        times = (row.fetched_at, row.confirmed_at, checked_at if checksum == row.checksum else None)
+        times = (row.fetched_at, row.confirmed_at, self.validations.get(row))
         return max(time for time in times if time is not None)
 
     def validated_at(self, row: CachedFile) -> datetime:
@@ -662,12 +674,12 @@ class FileCache:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         await self.writer.close()
+        await self.validations.save()
         if self.coordinator is not None:
             await self.coordinator.close()
 
 
-async def _wait_for(fetch: tuple[asyncio.Future[CachedFile], float], wait_s: float) -> CachedFile:
+async def _wait_for(fetch: _Fetch, wait_s: float) -> CachedFile:
     """Wait for a fetch, until `wait_s` after it began. Raises TimeoutError."""
-    outcome, since = fetch
-    async with asyncio.timeout_at(since + wait_s):
-        return await asyncio.shield(outcome)
+    async with asyncio.timeout_at(fetch.began + wait_s):
+        return await asyncio.shield(fetch.outcome)

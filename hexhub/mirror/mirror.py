@@ -11,9 +11,11 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
+from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
+import structlog
 
 from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
@@ -32,11 +34,13 @@ from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.list_poller import ListPoller
 from hexhub.mirror.offline import OfflineRegistry
 from hexhub.mirror.package_refresher import PackageRefresher
+from hexhub.mirror.prefetched_files import PrefetchedFiles
 from hexhub.mirror.private_names import PrivateNames
 from hexhub.mirror.release_status import ReleaseStatuses
 from hexhub.mirror.search import UpstreamSearch
 from hexhub.mirror.upstream import Upstream
 from hexhub.mirror.upstream_licenses import UpstreamLicenses
+from hexhub.mirror.validation_times import ValidationTimes
 from hexhub.mirror.verdicts import UpstreamVerdicts
 from hexhub.mirror.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of
 from hexhub.schema import PUBLIC, CachedFile
@@ -55,6 +59,7 @@ T = TypeVar("T")
 
 UPKEEP_EVERY_S = 60.0
 PROBE_EVERY_S = 3.0
+LOGGED_PATHS_MAX = 20
 
 
 class Mirror:
@@ -68,11 +73,15 @@ class Mirror:
         clock: Clock,
         *,
         active_rules: ActiveRules,
+        folder: Path,
     ) -> None:
         self.upstream = upstream
         self.is_public = upstream.name == PUBLIC
         self.copies = CacheIndex(store, clock, upstream.name)
-        self.mirrored = FileCache(upstream, self.copies, storage, small, clock)
+        validations = ValidationTimes(
+            folder / f"{upstream.name}.validations", upstream.settings.urls["repo"], clock.now
+        )
+        self.mirrored = FileCache(upstream, self.copies, storage, small, clock, validations)
         self.facts = FactStore(self.copies, clock)
         self.verified = files = VerifiedFiles(
             self.copies, self.mirrored, storage, small, public_key, self.facts
@@ -86,6 +95,7 @@ class Mirror:
         self.search = UpstreamSearch(upstream, files, self.names)
         self.offline = OfflineRegistry(upstream, files, self.names)
         self.imports = CacheImport(files, self.releases, self.cache_policy)
+        self.prefetched = PrefetchedFiles(self.copies, self.releases, self.names)
         self.now = clock.now
         self.active_rules = active_rules
         self.quota = 0
@@ -269,11 +279,22 @@ class Mirror:
     # Maintenance
 
     async def files_to_evict(self, quota: int) -> list[CachedFile]:
-        """Return the files to evict to meet a quota, least recently used first."""
+        """Return the files to evict to meet a quota, in the order of eviction."""
         copies = []
         async for rows in self.copies.batches():
             copies += [(row, self.copies.last_used(row)) for row in rows]
-        return cached_files.to_evict(copies, quota)
+        return cached_files.to_evict(copies, quota, set(await self.prefetched.paths()))
+
+    def evict_for_quota(self, rows: list[CachedFile]) -> None:
+        """Evict files to free space. Prefetched ones retain their mark, so that they are reported."""
+        if paths := self.prefetched.among(row.path for row in rows):
+            structlog.get_logger().warning(
+                "the mirror quota evicted prefetched files; raise it and prefetch them again",
+                upstream=self.upstream.name,
+                count=len(paths),
+                paths=paths[:LOGGED_PATHS_MAX],
+            )
+        self.evict(rows)
 
     def evict(self, rows: Iterable[CachedFile]) -> None:
         """Evict files. Garbage collection deletes their objects."""
@@ -317,6 +338,7 @@ class Mirror:
             await self.mirrored.look_up("names", self.verified.listing)
 
     async def _survey(self) -> None:
+        await self.mirrored.validations.save()
         await self.copies.load_removed()
         await self.facts.flush()
         if self.is_public:  # hosted names collide only with the public upstream's
@@ -331,7 +353,7 @@ class Mirror:
             names = {row.path: row.path.partition("/")[2].partition("-")[0] for row in rows}
             covered = {name for name in set(names.values()) if await self.can_download(name)}
             rows = [row for row in rows if names[row.path] in covered]
-        self.evict(rows)
+        self.evict_for_quota(rows)
 
     async def close(self) -> None:
         """Cancel downloads, flush the cache index and close the upstream connections."""

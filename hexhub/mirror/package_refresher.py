@@ -11,6 +11,7 @@ import heapq
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.errors import HubError
@@ -66,7 +67,7 @@ class PackageRefresher:
             coordinator = self._cache.coordinator
             if coordinator is None or coordinator.is_refresher():
                 await for_each(await self._due(), self._refresh_changed, CONCURRENCY)
-            await for_each(self._used(), self._refresh, CONCURRENCY)
+            await for_each(self._used(), partial(self._refresh, max_age=AFTER_USE), CONCURRENCY)
             await for_each(await self._overdue(), self._refresh_overdue, CONCURRENCY)
         await self._files.index.flush_uses()
 
@@ -110,6 +111,9 @@ class PackageRefresher:
         """Another member's validation counts, so a cluster sends no more requests than one node."""
         self._attempts[path] = self._cache.now()
         await self._refresh(path, REVALIDATE_AFTER)
+        row = self._files.index.get(path)
+        if row is not None and self._cache.age(row) < REVALIDATE_AFTER:
+            del self._attempts[path]  # that member's copy may become overdue within minutes
 
     def _used(self) -> list[str]:
         used, found = self._poller.used_packages, list[str]()

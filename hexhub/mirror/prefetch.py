@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
+from cluster import ClusterError
 from hexhub.domain.catalog import packages, registry
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.package_sources import PackageSource
@@ -35,7 +36,7 @@ async def fetch_lists(mirror: Mirror) -> list[FileResult]:
         is_listless = is_missing and await mirror.releases.has_no_lists()
     if is_listless:
         return [FileResult(each.path, "skipped", "the upstream has no lists") for each in results]
-    return results
+    return await _commit(mirror, results)
 
 
 async def fetch_release(
@@ -67,7 +68,22 @@ async def fetch_release(
                 found = FileResult(found.path, "skipped", "it is optional, and not cached")
             if found.status != "missing":
                 results.append(found)
-    return results
+    return await _commit(mirror, results)
+
+
+async def _commit(mirror: Mirror, results: list[FileResult]) -> list[FileResult]:
+    """Make the cached files last. Until their rows are committed, a restart would lose them."""
+    cached = [each.path for each in results if each.status in ("fetched", "had")]
+    try:
+        await mirror.prefetched.commit(cached)
+    except ClusterError as error:
+        failed, why = cached, f"it could not be recorded ({error}); run hexhub doctor, then retry"
+    else:
+        failed = [path for path in cached if mirror.copies.get(path) is None]
+        why = "it was evicted during the prefetch; check the mirror quota, then retry"
+    return [
+        FileResult(each.path, "failed", why) if each.path in failed else each for each in results
+    ]
 
 
 async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[str, str]:

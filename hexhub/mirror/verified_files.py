@@ -20,6 +20,7 @@ from hexhub.formats.tarball import TARBALL_SIZE_MAX
 from hexhub.mirror import legacy_flags, verification
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fact_store import FactStore
+from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.file_cache import CachePolicy, FileCache
 from hexhub.mirror.package_facts import PackageFacts
 from hexhub.mirror.signed_files import DECODED_MAX, SignedFiles
@@ -54,7 +55,7 @@ class VerifiedFiles(SignedFiles):
         self.facts = PackageFacts(self, facts)
         self.removals = UpstreamRemovals(self, self.facts)
         self.on_omitted = self.removals.record_omitted
-        mirrored.on_removals = facts.put
+        mirrored.on_peer_file = self._note_peer_file
         self.package = CachePolicy(
             site="repo",
             size_max=verification.RESOURCE_SIZE_MAX,
@@ -84,6 +85,12 @@ class VerifiedFiles(SignedFiles):
             accept="application/json",
             removed=self.removals.evict_if_removed,
         )
+
+    def _note_peer_file(self, vouched: ValidatedFile) -> None:
+        self.facts.store.put(vouched.removals)
+        folder, _, name = vouched.row.path.partition("/")
+        if folder == "packages":
+            self._downloaded[name] = vouched.row.checksum
 
     async def _verify_package(
         self, path: str, fetched: Fetched, old: CachedFile | None

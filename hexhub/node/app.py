@@ -224,6 +224,7 @@ async def open_hub(
             active_rules=active_rules,
             topics=topics,
             clock=clock,
+            folder=config.data_dir / "mirror",
         )
         mirror_settings, mirror, upstreams = open_mirrors(stack, config, services, sealing_key)
         hashing_key = await keyring.open_hashing_key(store, root)

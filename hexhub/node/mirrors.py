@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import structlog
@@ -43,6 +44,7 @@ class MirrorServices:
     active_rules: ActiveRules
     topics: TopicCounters
     clock: Clock
+    folder: Path
 
     def open_upstream(self, settings: UpstreamSettings) -> Upstream:
         """Create an upstream's HTTP client."""
@@ -59,6 +61,7 @@ class MirrorServices:
             public_key,
             self.clock,
             active_rules=self.active_rules,
+            folder=self.folder,
         )
         mirror.copies.on_change = self.topics.file_changed
         if node.clustered:

@@ -57,6 +57,18 @@ class CachedFileUse(Record, kw_only=True):
     used_at: datetime
 
 
+@schema.table("prefetched_files", key=("upstream", "package", "path"))
+class PrefetchedFile(Record, kw_only=True):
+    """Marks a tarball or docs archive that an operator prefetched.
+
+    It has its own table, so that it outlasts an eviction and an older member's write of the file.
+    """
+
+    upstream: str
+    package: str
+    path: str
+
+
 @schema.table("upstream_removals", key=("upstream", "package", "version"))
 class UpstreamRemoval(Record, kw_only=True):
     """A release that an upstream once listed, and no longer listed at `confirmed_at`.

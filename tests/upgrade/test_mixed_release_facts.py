@@ -69,7 +69,13 @@ def test_both_releases_enforce_each_others_facts(tmp_path, release):
         fetch(REMOVED)
         assert findings() == [expected, expected]
 
+        # The earlier release replicates a prefetch mark, and its eviction does not delete it.
+        tarball = f"tarballs/{BEFORE[1]}-0.9.0.tar"
+        new.command("mirror", "add", f"{BEFORE[1]}@0.9.0")
+        old.command("mirror", "evict", "--quota", "0")
+
         upgrade(old, members)
+        assert tarball in old.command("mirror", "export", str(tmp_path / "export.tar"))
         for names in (BEFORE, DURING, REMOVED):
             old.command("mirror", "evict", names[0])
         assert findings() == [expected, expected]

@@ -20,7 +20,12 @@ from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
 from hexhub.cli.common.transfers import Upload, replacing
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
-from hexhub.cli.mirroring import bundle_advisories, bundle_entries, source_requests
+from hexhub.cli.mirroring import (
+    bundle_advisories,
+    bundle_entries,
+    evicted_prefetches,
+    source_requests,
+)
 from hexhub.cli.mirroring.mirror import (
     CONCURRENCY,
     FETCH_TIMEOUT_S,
@@ -132,6 +137,8 @@ def _section(options: Options, upstream: str = PUBLIC) -> dict[str, list[dict[st
     obsolete -= {row["path"] for row in evicted}  # their tarballs are reported as omitted
     rows = [row for row in _cached_files(options, query) if not _is_obsolete(row, obsolete)]
     rows, omitted = bundle_entries.omit_unverifiable(rows)
+    for path in evicted_prefetches.by_upstream(options).get(upstream, ()):
+        omitted.append({"path": path, "reason": evicted_prefetches.REASON})
     stale = [
         {"path": row["path"], "checked_at": row["checked_at"], "why": result["why"]}
         for row in rows

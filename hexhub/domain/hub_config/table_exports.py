@@ -124,6 +124,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
     "the mirror's cache": (
         s.CachedFile,
         s.CachedFileUse,
+        s.PrefetchedFile,
         s.ReleaseFacts,
         s.SourceRepository,
         s.UpstreamRemoval,

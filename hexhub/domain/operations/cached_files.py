@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import takewhile
@@ -12,7 +12,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.formats import resource_path
 from hexhub.formats.version import Version
-from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, NamedUpstream
+from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, NamedUpstream, PrefetchedFile
 
 DOCS = "docs/"
 EVICTABLE = ("tarballs/", "docs/", "builds/")
@@ -135,19 +135,45 @@ def record_uses(tx: Transaction, uses: Iterable[CachedFileUse]) -> None:
             tx.put(use)
 
 
-def to_evict(copies: Iterable[tuple[CachedFile, datetime]], size_max: int) -> list[CachedFile]:
-    """Select the least recently used files to evict, so that the rest fit in `size_max`."""
+def prefetch_mark(view: View, upstream: str, path: str) -> PrefetchedFile | None:
+    """Return the mark of a prefetched file, even if the file was evicted."""
+    resource = resource_path.parse(path)
+    return view.get(PrefetchedFile, upstream, resource.name, path) if resource else None
+
+
+def mark_prefetched(tx: Transaction, upstream: str, paths: Iterable[str]) -> None:
+    """Mark the archives of releases as prefetched."""
+    for path in paths if upstream_exists(tx, upstream) else ():
+        if resource := resource_path.parse(path):
+            tx.put(PrefetchedFile(upstream=upstream, package=resource.name, path=path))
+
+
+def unmark_prefetched(tx: Transaction, upstream: str, paths: Iterable[str]) -> None:
+    """Delete the marks of these files."""
+    for path in paths:
+        if mark := prefetch_mark(tx, upstream, path):
+            tx.delete(mark)
+
+
+def to_evict(
+    copies: Iterable[tuple[CachedFile, datetime]], size_max: int, prefetched: Container[str]
+) -> list[CachedFile]:
+    """Select the least recently used files to evict, so that the rest fit in `size_max`.
+
+    Prefetched files come last. A removed release is never selected: it cannot be fetched again.
+    """
     rows = [
         (used, row)
         for row, used in copies
         if row.path.startswith(EVICTABLE) and not row.path.endswith(LISTS)
     ]
-    rows.sort(key=lambda each: (each[0], each[1].path))
+    rows.sort(key=lambda each: (each[1].path in prefetched, each[0], each[1].path))
     over = sum(row.size for _, row in rows) - size_max
     chosen = []
     for _, row in rows:
         if over <= 0:
             break
-        chosen.append(row)
-        over -= row.size
+        if row.removed_at is None:
+            chosen.append(row)
+            over -= row.size
     return chosen

@@ -22,6 +22,7 @@ from hexhub.schema import (
     CachedFileUse,
     NamedUpstream,
     Organization,
+    PrefetchedFile,
     ReleaseFacts,
     Setting,
     UpstreamRemoval,
@@ -239,4 +240,6 @@ class RemoveUpstream(batches.Operation, frozen=True, kw_only=True):
             tx.delete(removal)
         for facts in batch.take(tx.scan(ReleaseFacts, self.name)):
             tx.delete(facts)
+        for mark in batch.take(tx.scan(PrefetchedFile, self.name)):
+            tx.delete(mark)
         return self if batch.has_more else batches.Done("The upstream is removed.")

@@ -145,12 +145,15 @@ async def evict(
 ) -> object:
     """Evict a path, a package or the files over a quota. `dry_run` only lists them."""
     mirror = require_mirror(call)
+    prefetched: list[str] = []
     if path is not None:
-        is_evicted = mirror.copies.get(path) is None and mirror.has_facts(path)
+        prefetched = mirror.prefetched.among([path])
+        is_evicted = mirror.copies.get(path) is None and (prefetched or mirror.has_facts(path))
         rows = [] if is_evicted else [_find_cached(call, path)]
     elif package is not None:
         rows = [row for row in mirror.copies.all() if _belongs_to_package(row, package)]
-        if not rows:
+        prefetched = await mirror.prefetched.paths(package)
+        if not rows and not prefetched:
             raise NotFound(f"{package} has no cached files")
     elif quota is not None and quota >= 0:
         rows = await mirror.files_to_evict(quota)
@@ -160,17 +163,36 @@ async def evict(
     if not dry_run:
         if path is not None:
             await mirror.evict_path(path)
-        else:
+        elif package is not None:
             mirror.evict(rows)
+        else:
+            mirror.evict_for_quota(rows)
         await mirror.copies.flush()
+        await mirror.prefetched.unmark(prefetched)
     return value
+
+
+@routes.get("/mirror/evicted", allow=READ)
+@Spec(returns="[{upstream: str, path: str}]", paginated=True)
+async def list_evicted(call: Call) -> StreamResponse:
+    """List the prefetched files of all upstreams that are no longer cached."""
+    rows = [
+        {"upstream": mirror.upstream.name, "path": path}
+        for mirror in _all_mirrors(call)
+        for path in await mirror.prefetched.missing()
+    ]
+    return list_response(call, rows)
+
+
+def _all_mirrors(call: Call) -> list[Mirror]:
+    named = [each.mirror for each in call.hub.upstreams]
+    return named if call.hub.mirror is None else [call.hub.mirror, *named]
 
 
 @routes.get("/mirror/rejected", allow=READ)
 @Spec(returns="[{upstream: str, path: str, reason: str, since: time, accepted_at: time|null}]")
 async def list_rejected(call: Call) -> object:
     """List the signed files of all upstreams that this node has rejected for ten minutes or more."""
-    mirrors = [call.hub.mirror, *(each.mirror for each in call.hub.upstreams)]
     return [
         {
             "upstream": mirror.upstream.name,
@@ -179,8 +201,7 @@ async def list_rejected(call: Call) -> object:
             "since": each.first_at,
             "accepted_at": each.accepted_at,
         }
-        for mirror in mirrors
-        if mirror is not None
+        for mirror in _all_mirrors(call)
         for each in mirror.mirrored.rejections.lasting()
     ]
 

@@ -2,11 +2,15 @@
 
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import timedelta
+from functools import partial
+from unittest.mock import patch
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
 from hexhub.formats import registry as wire
+from hexhub.node import app
 from tests.hexhub.cli.commands import operated
+from tests.ports import free_ports
 from tests.support import hex_upstream
 from tests.support.locks import mix_lock
 from tests.support.polling import eventually
@@ -18,7 +22,7 @@ class World:
 
     def __init__(self, folder, stack, upstream):
         self.folder, self.upstream, self._stack = folder, upstream, stack
-        self._running = {}
+        self._running, self._members = {}, {}
 
     async def start(self, name, **settings):
         """Start or restart the hub with this name."""
@@ -30,6 +34,34 @@ class World:
         node.hub.clock.ahead = self.upstream.ahead
         self._running[name] = node, stack
         return node
+
+    async def start_branch(self, central, name="branch"):
+        """Start a hub whose upstream is another hub, with the settings from the manual."""
+        url = central.hub.url
+        return await self.start(name, upstream_url=url, upstream_repo_url=f"{url}/repo")
+
+    async def start_member(self, name, role="voter"):
+        """Start or restart a member of the cluster that the first such call creates."""
+        port = self._members.setdefault(name, free_ports(1)[0])
+        first, first_port = next(iter(self._members.items()))
+        with patch.object(app, "open_hub", partial(app.open_hub, linked=True)):
+            node = await self.start(
+                name,
+                node_name=name,
+                secret_key_base="the secret that all hubs of this test share",
+                clustering_enabled="true",
+                cluster_role=role,
+                cluster_expect="1" if name == first else "3",
+                cluster_port=str(port),
+                cluster_nodes=f"{first}@127.0.0.1:{first_port}",
+            )
+        await eventually(lambda: all(map(self._is_connected, self._members)))
+        return node
+
+    def _is_connected(self, name):
+        node = self._running[name][0].hub.hub.node
+        ready = [each for each in node.members() if each.reachable and each.role != "joining"]
+        return node.lease_valid() and len(ready) == len(self._members)
 
     async def advance(self, **duration):
         for node, _ in self._running.values():

@@ -26,6 +26,7 @@ READ = (
     "GET /keys/narrowed",
     "GET /mirror/advisories",
     "GET /mirror/kept",
+    "GET /mirror/evicted",
     "GET /mirror/facts",
     "GET /mirror/rejected",
     "GET /mirror/removed",

@@ -247,6 +247,9 @@ def eviction_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
             rows = _rows(hub, set(batch))
             mirror.evict(rows)
             await mirror.copies.flush()
+            await mirror.prefetched.unmark(
+                [path for name in batch for path in await mirror.prefetched.paths(name)]
+            )
             files, size = files + len(rows), size + sum(row.size for row in rows)
             progress.step(len(batch))
             await asyncio.sleep(0)
@@ -298,6 +301,7 @@ async def evict_version(call: Call) -> StreamResponse:
     rows = [row for row in _rows(call.hub, {name}) if row.path in paths]
     mirror.evict(rows)
     await mirror.copies.flush()
+    await mirror.prefetched.unmark(paths)
     about = {"about": f"{name} {version}"}
     await call.hub.store.transact(audit.record, call.origin, "mirror.evict", about, call.now)
     left = _rows(call.hub, {name})
