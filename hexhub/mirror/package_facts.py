@@ -61,6 +61,8 @@ class PackageFacts:
         memo = self._memo.get((name, lists))
         if memo is None or memo.source != source or memo.times not in (None, times):
             known = await self._observe(records, row, [entry] if entry else [], listed)
+            if listed is not None:
+                known = replace(known, listed=listed.entry.versions)
             can_expire = bool(records.removals or known.retained) or any(
                 each.listing for each in known.facts.values()
             )

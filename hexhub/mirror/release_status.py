@@ -17,7 +17,7 @@ from cluster import ClusterError
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.errors import HubError, NotFound
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats import registry as wire
 from hexhub.mirror import verification
 from hexhub.mirror.file_cache import CacheResult
@@ -25,9 +25,11 @@ from hexhub.mirror.list_poller import ListPoller
 from hexhub.mirror.private_names import PACKAGE_NAME, PrivateNames
 from hexhub.mirror.upstream import AccessDenied, Fetched, Upstream
 from hexhub.mirror.verified_files import VerifiedFiles
+from hexhub.schema import PUBLIC
 
 REFRESH_AFTER = timedelta(seconds=5)
 """The age from which a cached file that contradicts the caller is fetched again."""
+LISTS_MAX_AGE = timedelta(seconds=60)
 PROBE_VALID = timedelta(seconds=30)
 ERROR_SHOWN = timedelta(minutes=10)
 BARRIER_WAIT_S = 1.0
@@ -41,7 +43,7 @@ class ReleaseStatus:
     known: KnownPackage
     as_of: datetime | None = None
     release: wire.RegistryRelease | None = None
-    """Set if the release is present, contradicted, or withheld and in the cached entry."""
+    """Set if the cached entry has the release, and it is present, contradicted or withheld."""
     stale: bool = False
     """Whether the registry entry has expired and could not be revalidated."""
 
@@ -63,6 +65,7 @@ class ReleaseStatuses:
         self._rules = rules
         self._probed: tuple[datetime, bool] | None = None
         self._lists_failed_at: datetime | None = None
+        self._update_failed_at: datetime | None = None
 
     async def package(
         self, name: str, *, newer_than: datetime | None = None, trust_lists: bool = False
@@ -132,7 +135,7 @@ class ReleaseStatuses:
         is_valid = PACKAGE_NAME.fullmatch(known.name)
         if is_valid and (removal := self._files.removals.get(known.name, version)):
             return ReleaseStatus(State.REMOVED, known, removal.confirmed_at)
-        return ReleaseStatus(State.UNDETERMINED, known)
+        return ReleaseStatus(known.state(version), known)
 
     async def lookup(self, name: str, version: str, checksum: str | None = None) -> ReleaseStatus:
         """Return the current status. An upstream failure is a status, not an exception.
@@ -147,16 +150,19 @@ class ReleaseStatuses:
             return ReleaseStatus(State.ABSENT, KnownPackage(name), self._cache.now())
         known, absent_at, stale = None, None, False
         try:
+            await self._update_lists()
             copy, known = await self._current_entry(name, version, checksum)
+            if version not in known.releases and copy.state != "stale":
+                copy, known, absent_at = await self._compare_with_list(name, version)
             stale = copy.state == "stale"
-            absent_at = None if stale else known.as_of
         except NotFound:
             absent_at = await self._confirm_absence(name)
         except (HubError, TimeoutError):
             pass
         found = self._status(known or await self._files.facts.read(name, None), version)
-        if found.state is State.PRESENT and self._files.removals.is_disputed(name, version):
-            return ReleaseStatus(State.UNDETERMINED, found.known)
+        disputed = self._files.removals.disputed_state(name, version)
+        if found.state is State.PRESENT and disputed is not None:
+            return ReleaseStatus(disputed, found.known)
         if found.state is State.UNDETERMINED and absent_at is not None:
             # Another member may have fetched the entry and recorded a removal just now.
             with suppress(ClusterError, TimeoutError):
@@ -195,6 +201,41 @@ class ReleaseStatuses:
             return await self.package(name, newer_than=self._cache.now() - REFRESH_AFTER)
         return copy, known
 
+    async def _update_lists(self) -> None:
+        """Only downloads start the polling, and an entry alone cannot reveal that it is outdated."""
+        failed_at = self._update_failed_at
+        has_failed = failed_at is not None and abs(self._cache.now() - failed_at) < LISTS_MAX_AGE
+        if has_failed or self._upstream.name != PUBLIC:
+            return
+        try:
+            async with asyncio.timeout(self._upstream.settings.wait_s):
+                await self._files.lists(LISTS_MAX_AGE)
+        except (HubError, TimeoutError):
+            self._update_failed_at = self._cache.now()
+
+    async def _compare_with_list(
+        self, name: str, version: str
+    ) -> tuple[CacheResult, KnownPackage, datetime | None]:
+        """Read a package that lacks a release again. The time is set if that can prove absence."""
+        is_current = is_listless = False
+        try:
+            await self._files.lists(REFRESH_AFTER)
+            is_current = True
+        except (NotFound, BadUpstreamResponse):
+            if self._upstream.name == PUBLIC:
+                is_listless = await self.has_no_lists()
+            else:  # a vendor refuses its missing lists with any status
+                is_listless = self._files.index.get("versions") is None
+        except HubError:
+            pass
+        copy, known = await self.package(name)
+        if known.is_only_listed(version) and (row := self._files.index.get("versions")):
+            # The release may have been published since the entry was validated.
+            copy, known = await self.package(name, newer_than=row.fetched_at)
+        # A list without the package proves nothing: a hub in an outage may list only its own.
+        is_proof = copy.state != "stale" and (is_listless or (is_current and bool(known.listed)))
+        return copy, known, known.as_of if is_proof else None
+
     async def _confirm_absence(self, name: str) -> datetime | None:
         """Return when the upstream confirmed that it has no such package, or None.
 
@@ -213,15 +254,15 @@ class ReleaseStatuses:
         return None
 
     async def has_no_lists(self) -> bool:
-        """Whether the upstream publishes no name list, as opposed to denying access to it."""
+        """Whether the upstream lacks a list, as opposed to denying access to it."""
         if self._files.public_key == verification.hexpm_key() or self._files.index.get("versions"):
             return False
         if self._probed is None or self._probed[0] <= self._cache.now():
-            missing = False
+            missing, path = False, "versions" if self._files.index.get("names") else "names"
             try:
                 # The cache of 404 responses does not retain the status.
                 await self._upstream.fetch(
-                    "repo", "names", _discard, size_max=verification.RESOURCE_SIZE_MAX
+                    "repo", path, _discard, size_max=verification.RESOURCE_SIZE_MAX
                 )
             except HubError as error:
                 missing = isinstance(error, NotFound) and not isinstance(error, AccessDenied)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Set
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 import msgspec
@@ -17,7 +17,7 @@ import structlog
 from cachetools import LRUCache
 
 from hexhub.domain.operations import stored_facts
-from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage
+from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, State
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire, resource_path
 from hexhub.mirror import verification
@@ -33,15 +33,22 @@ LIST_MAX_AGE = timedelta(seconds=5)
 DISPUTES_MAX = 20_000
 
 
+@dataclass(frozen=True, slots=True)
+class _Dispute:
+    """The upstream stopped serving releases of a cached entry that was validated at `checked_at`."""
+
+    checked_at: datetime
+    served: Set[str]
+    listed: Set[str]
+
+
 class UpstreamRemovals:
     def __init__(self, files: SignedFiles, facts: PackageFacts) -> None:
         self._files = files
         self._copies = files.index
         self._mirrored = files.cache
         self._facts = facts
-        self._disputes: LRUCache[str, tuple[datetime, Set[str]]] = LRUCache(DISPUTES_MAX)
-        """For packages that the upstream stopped serving: the cached entry's validation time, and
-        the versions that the upstream's response or its lists still have."""
+        self._disputes: LRUCache[str, _Dispute] = LRUCache(DISPUTES_MAX)
 
     def get(self, name: str, version: str) -> UpstreamRemoval | None:
         """Return the record of a removal. `KnownPackage` decides whether it still applies."""
@@ -56,23 +63,26 @@ class UpstreamRemovals:
             upstream=self._copies.upstream, package=name, version=version, confirmed_at=at
         )
 
-    def is_disputed(self, name: str, version: str) -> bool:
-        """Whether the upstream stopped serving a cached release, and no list has settled why."""
+    def disputed_state(self, name: str, version: str) -> State | None:
+        """Return the state of a cached release that the upstream stopped serving, or else None."""
         row, dispute = self._copies.get(f"packages/{name}"), self._disputes.get(name)
-        if row is None or dispute is None:
-            return False
-        return self._mirrored.checked_at(row) <= dispute[0] and version not in dispute[1]
+        if row is None or dispute is None or version in dispute.served:
+            return None
+        if self._mirrored.checked_at(row) > dispute.checked_at:
+            return None
+        return State.CONTRADICTED if version in dispute.listed else State.UNDETERMINED
 
     async def _dispute(self, name: str, served: Set[str]) -> ListedPackage | None:
         """Note that the upstream serves only these versions, and return its list entries."""
-        row = self._copies.get(f"packages/{name}")
-        if row is None:
-            return await self._listed(name)
-        checked_at = self._mirrored.checked_at(row)
-        self._disputes[name] = (checked_at, served)
+        self._note_served(name, served, None)
         listed = await self._listed(name)
-        self._disputes[name] = (checked_at, served | _versions(listed))
+        self._note_served(name, served, listed)
         return listed
+
+    def _note_served(self, name: str, served: Set[str], listed: ListedPackage | None) -> None:
+        if (row := self._copies.get(f"packages/{name}")) is not None:
+            checked_at = self._mirrored.checked_at(row)
+            self._disputes[name] = _Dispute(checked_at, served, _versions(listed))
 
     async def refuse_replay(self, before: EntryEvidence | None, new: wire.RegistryPackage) -> None:
         """Raise RolledBack if `new` may be outdated, unless the signed lists support it.
@@ -226,6 +236,11 @@ class UpstreamRemovals:
             return False
         kind, _, about = rest.partition("/")
         versions = _versions(listed)
+        if disputes:
+            self._note_served(name, versions, listed)  # the lists refute the 404
+        elif row.path.startswith("packages/") and self._copies.upstream == PUBLIC:
+            # An upstream hub serves its lists, but refuses a package if it blocks every release.
+            self._note_served(name, frozenset(), listed)
         if versions and (kind != "releases" or about.partition("/")[0] in versions):
             return False
         if not versions:

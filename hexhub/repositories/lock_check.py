@@ -45,7 +45,6 @@ if TYPE_CHECKING:
 CONCURRENCY = 16
 UPGRADES_CACHED_MAX = 32
 CACHED_MAX = 3000
-UNCHECKED = (State.UNDETERMINED, State.CONTRADICTED)
 
 PackageKey = tuple[str, str]
 """Repository and package."""
@@ -267,7 +266,7 @@ class LockCheck:
             async with asyncio.timeout(self._timings.lock_check_s):
                 await asyncio.gather(*(load(pending) for _ in range(CONCURRENCY)))
         for each in remote:  # cached evidence also applies after a failure or the deadline
-            if found[each].not_checked:
+            if found[each].not_checked and not found[each].contradicted:
                 status = await mirror.releases.cached(each.name, each.version)
                 facts = await _from_status(mirror, each, status, download=False)
                 found[each] = replace(facts, release=None, not_checked=OUTAGE)
@@ -326,14 +325,18 @@ async def _from_status(
         blocked = (await verdicts.of_package(known, download=download)).blocked
     is_present = state is State.PRESENT
     is_unchecked = found.is_unchecked and is_present
+    is_contradicted = state is State.CONTRADICTED or (
+        state is State.REMOVED and known.is_only_listed(locked.version)
+    )
+    is_incomplete = is_unchecked or is_contradicted or state is State.UNDETERMINED
     return RegistryFacts(
         package,
         status.release if is_present else None,
-        not_checked=OUTAGE if is_unchecked or state in UNCHECKED else None,
+        not_checked=OUTAGE if is_incomplete else None,
         stale=status.stale,
         removed=state is State.REMOVED,
         withheld=state is State.WITHHELD,
-        contradicted=state is State.CONTRADICTED,
+        contradicted=is_contradicted,
         flagged=flagged,
         verdict=ALLOWED if is_unchecked else found.verdict,
         blocked=blocked,

@@ -26,7 +26,7 @@ class State(Enum):
     WITHHELD = "withheld"
     """The upstream has the package, but this hub neither serves nor requests it."""
     CONTRADICTED = "contradicted"
-    """The upstream's list omits the release, or shows a flag that its registry entry lacks."""
+    """Only one of the list and the registry entry has the release, or only the list flags it."""
     UNDETERMINED = "undetermined"
 
 
@@ -95,6 +95,8 @@ class KnownPackage:
     """Whether `entry` encodes differently from the signed one."""
     is_contradicted: bool = False
     """Whether the list contradicts any release in the signed entry, even a removed one."""
+    listed: tuple[str, ...] = ()
+    """The versions in the cached list, if it was compared with the entry."""
 
     @cached_property
     def releases(self) -> dict[str, wire.RegistryRelease]:
@@ -121,8 +123,15 @@ class KnownPackage:
         if version in self.removed:
             return State.REMOVED
         if (release := self.releases.get(version)) is None:
-            return State.UNDETERMINED
+            return State.CONTRADICTED if self.is_only_listed(version) else State.UNDETERMINED
         return State.CONTRADICTED if release.contradiction else State.PRESENT
+
+    def is_only_listed(self, version: str) -> bool:
+        """Whether the list has a release that the entry lacks, as when an upstream hub blocks it.
+
+        Its advisories are then unknown, even if it also counts as removed.
+        """
+        return version not in self.releases and version in self.listed
 
     def flagged(self, version: str) -> wire.RegistryPackage:
         """Return an entry with only this version and its flags, even if it is not listed."""

@@ -167,7 +167,10 @@ def remedy(each: CheckedRelease) -> str:
         return "find out whether the release or the lock file was changed, then lock it again"
     if lock_findings.WITHHELD in each.findings:
         allow = f"hexhub package allow hexpm/{each.release.name} --wins upstream"
-        return f"depend on the local package; if the upstream one is trusted, `{allow}` serves it instead"
+        return (
+            "depend on the local package, and check a private one with an API key that can read it; "
+            f"if the upstream one is trusted, `{allow}` serves it instead"
+        )
     if each.clean:
         return f"update to {each.clean}"
     if each.held_by:
@@ -198,8 +201,9 @@ def incomplete_message(report: Report) -> str:
     if contradicted := sum(each.contradicted for each in report.releases):
         return (
             f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases "
-            f"were not checked. For {contradicted}, {CONTRADICTED}, so a cache is outdated. "
-            "Try again later, or on an offline hub, import a new export of these packages."
+            f"were not checked. For {contradicted}, {CONTRADICTED}, so a cache is outdated, "
+            "or an upstream hub blocks them: check the lock file there. Otherwise, "
+            "try again later, or on an offline hub, import a new export of these packages."
         )
     return (
         f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases were "

@@ -34,6 +34,7 @@ PACKAGES = {
     "Has an advisory only in the list": "listed_advisory",
     "Is retired only in the list": "listed_retirement",
     "Is missing only from the list": "unlisted",
+    "Is missing only from the entry": "only_listed",
     "Was removed": "removed",
     "Was removed, but an old entry lists it": "replayed",
 }
@@ -51,24 +52,30 @@ def imported_advisory(purl):
     return advisory(affected=[affected])
 
 
-async def reach_states(world, node):
+async def reach_states(world, node, *, cached=True, branch=None):
+    """Without `cached`, no hub sends a request until the upstream is in its final state."""
+    nodes = [each for each in (node, branch) if each and cached]
     upstream = world.upstream
     for name in PACKAGES.values():
         upstream.publish(name, "1.0.0")
+        if name == "only_listed":
+            upstream.freeze("/packages/only_listed")
         age = timedelta(days=1 if name == "young" else 30)
         upstream.publish(name, VERSION, age=age, licenses=AGPL if name == "was_agpl" else ["MIT"])
     upstream.publish("was_agpl", "2.0.0")
     upstream.publish("was_mit", "2.0.0", licenses=AGPL)
     upstream.set_advisories("withdrawn", VERSION, Severity.HIGH)
-    for name in PACKAGES.values():
-        for version in ("1.0.0", VERSION):
-            await prefetch.fetch_release(node.hub.hub.mirror, name, version, None, docs=True)
-    await prefetch.fetch_lists(node.hub.hub.mirror)
-    await node.hub.nobody.get("/packages/clean")  # a download starts the polling
+    for each in nodes:
+        for name in PACKAGES.values():
+            for version in ("1.0.0", VERSION):
+                await prefetch.fetch_release(each.hub.hub.mirror, name, version, None, docs=True)
+        await prefetch.fetch_lists(each.hub.hub.mirror)
+        await each.hub.nobody.get("/packages/clean")  # a download starts the polling
     old = {path: body for path, body in upstream.files.items() if "replayed" in path}
 
     upstream.freeze("/packages/listed_advisory", "/packages/listed_retirement")
     upstream.freeze("/packages/unlisted", f"/docs/unlisted-{VERSION}.tar.gz")
+    upstream.freeze(f"/tarballs/unlisted-{VERSION}.tar")
     upstream.retire("deprecated", VERSION, RetirementReason.DEPRECATED)
     for name in ("retired", "listed_retirement"):
         upstream.retire(name, VERSION)
@@ -79,10 +86,12 @@ async def reach_states(world, node):
         upstream.remove(name, VERSION)
     await put(node.hub, imported_advisory("pkg:hex/imported"))
     await world.advance(minutes=5)
-    await poll(node)
+    for each in nodes:
+        await poll(each)
 
     upstream.stale |= old
-    node.hub.hub.mirror.evict([node.hub.hub.mirror.copies.get("packages/replayed")])
+    if cached:
+        node.hub.hub.mirror.evict([node.hub.hub.mirror.copies.get("packages/replayed")])
     await world.advance(minutes=5)
 
 
@@ -97,19 +106,27 @@ def listing(found):
 async def tarball_paths(user, name, repository, *paths):
     statuses = [(await user.get(path)).status for path in paths]
     verdict = await rule_verdicts.evaluate_release(user.hub.hub, repository, name, VERSION)
+    if set(statuses) == {404} and verdict.refused:
+        return "none"
     statuses.append(403 if verdict.refused else 200)
     return agreed(*({200: "allowed", 403: "blocked"}.get(each, each) for each in statuses))
 
 
 async def page_paths(user, name):
     text = await call_tool(user, "explain", package=name, version=VERSION)
-    words = {"may be used here": "installable", "is refused": "blocked", "removed": "removed"}
+    words = {
+        "may be used here": "installable",
+        "is refused": "blocked",
+        "has no version": "none",
+        "removed": "removed",
+    }
     found = [next((state for word, state in words.items() if word in text), text)]
     if "/" not in name:  # private pages need a browser session
         page = await user.hub.nobody.get(f"/packages/{name}/{VERSION}", Accept="text/html")
         is_blocked = f"{VERSION} cannot be installed.".encode() in page.body
         is_removed = page.status == 404 and b"The upstream removed" in page.body
-        found.append("removed" if is_removed else "blocked" if is_blocked else "installable")
+        otherwise = "none" if page.status == 404 else "installable"
+        found.append("removed" if is_removed else "blocked" if is_blocked else otherwise)
     return agreed(*found)
 
 
@@ -121,6 +138,7 @@ async def gate_paths(user, name):
 
 async def upstream_paths(user, name):
     mirror, file = user.hub.hub.mirror, f"{name}-{VERSION}"
+    verdict = await gate_paths(user, name)  # first, so that it must fill an empty cache itself
     transparent = listing(await releases(user, f"/packages/{name}"))
     selected = await prefetch.resolve(mirror, name, "~> 1.0")
     downloads = [f"{base}/tarballs/{file}.tar" for base in ("", "/repo")]
@@ -133,7 +151,7 @@ async def upstream_paths(user, name):
         "tarball": await tarball_paths(user, name, "hexpm", *downloads),
         "pages": await page_paths(user, name),
         "docs": "served" if (await user.get(f"/docs/{file}.tar.gz")).status == 200 else "none",
-        "gate": await gate_paths(user, name),
+        "gate": verdict,
     }
 
 
@@ -150,6 +168,7 @@ async def test_every_access_path_matches_the_manual(tmp_path):
         await reach_states(world, outside)
 
         unruled = await all_upstream_paths(outside)
+        assert unruled.pop("only_listed")["gate"] == "contradicted"
         for name, found in unruled.items():
             is_removed = expected[name]["pages"] == "removed"
             served = ("omitted" if is_removed else "listed", "allowed")
@@ -168,8 +187,68 @@ async def test_every_access_path_matches_the_manual(tmp_path):
         await add_rules(inside, *RULES)
         await world.transfer(outside, inside)
         for name in ("removed", "replayed"):  # their tarballs are not imported
-            expected[name]["tarball"] = (404, 404, 404, "blocked")
+            expected[name]["tarball"] = "none"
         assert await all_upstream_paths(inside) == expected
+
+
+def without_history():
+    """The manual's exceptions for a hub that never had the earlier files."""
+    expected = documented()
+    expected |= dict.fromkeys(("withdrawn", "unlisted", "replayed"), expected["clean"])
+    expected["removed"] = expected["only_listed"] | {"docs": "none", "gate": "`unknown`"}
+    return expected
+
+
+async def test_an_empty_cache_matches_the_manual(tmp_path):
+    async with open_world(tmp_path) as world:
+        node = await world.start("hub")
+        await reach_states(world, node, cached=False)
+        await add_rules(node, *RULES)
+        assert not list(node.hub.hub.mirror.copies.all())
+        assert await all_upstream_paths(node) == without_history()
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("cached", [False, True])
+async def test_a_replica_matches_the_manual(tmp_path, cached):
+    async with open_world(tmp_path) as world:
+        voter = await world.start_member("voter")
+        replica = await world.start_member("replica", "replica")
+        await reach_states(world, voter, cached=cached)
+        await add_rules(replica, *RULES)
+        assert await all_upstream_paths(replica) == (documented() if cached else without_history())
+
+
+async def test_a_branch_with_its_own_rules_matches_the_manual(tmp_path):
+    async with open_world(tmp_path) as world:
+        branch = await world.start_branch(await world.start("central"))
+        await reach_states(world, branch, cached=False)
+        await add_rules(branch, *RULES)
+        assert await all_upstream_paths(branch) == without_history()
+
+
+@pytest.mark.parametrize("cached", [False, pytest.param(True, marks=pytest.mark.release)])
+async def test_the_rules_of_a_central_hub_reach_a_branch(tmp_path, cached):
+    async with open_world(tmp_path) as world:
+        central = await world.start("central")
+        branch = await world.start_branch(central)
+        await reach_states(world, central, branch=branch if cached else None)
+        await add_rules(central, *RULES)
+        await world.advance(minutes=5)
+        user = branch.hub.nobody
+        for name, row in documented().items():
+            found = await gate(user, name, VERSION)
+            status = (await user.get(f"/repo/tarballs/{name}-{VERSION}.tar")).status
+            is_listed = name not in ("denied", "unlisted", "removed", "replayed")
+            if row["tarball"] == "allowed":
+                assert (found, status) == ({row["gate"].strip("`")}, 200), name
+            elif cached and name != "only_listed":
+                assert ("contradicted" if is_listed else "removed") in found, name
+                assert status == 200, name
+            else:
+                assert (found, status) == ({"contradicted" if is_listed else "unknown"}, 404), name
+            assert await gate(user, name, "1.0.0") == {"passed"}, name
+            assert (await user.get(f"/repo/tarballs/{name}-1.0.0.tar")).status == 200, name
 
 
 HOSTED = ("clean", "deprecated", "denied", "young", "was_agpl", "was_mit", "imported", "retired")

@@ -344,7 +344,7 @@ topics:
     cache hex.pm, proxy, upstream, HEX_MIRROR, HEX_CDN, hex.pm outage, air gap, offline, prefetch,
     dependency confusion, reserve names, merged repository, evict cache, clear cache, cache size,
     firewall, export bundle, mix local.hex, Elixir and OTP builds, setup-beam, fork, disable mirror,
-    custom upstream, lock file, public packages, another registry, chain,
+    custom upstream, lock file, public packages, another registry, chain, branch office,
     full mirror, removed from hex.pm, left-pad,
     patched package, faster builds, without internet, bandwidth, verify upstream packages,
     purge cache, install Hex and rebar3, private name on hex.pm, public dependencies, cache full,

@@ -1,0 +1,94 @@
+"""A branch hub, whose upstream is the merged repository of a central hub."""
+
+import re
+from datetime import timedelta
+
+import pytest
+from aiohttp.web import Response
+
+from hexhub.formats.registry_values import Severity
+from hexhub.mirror.circuit import FAILURES_MAX
+from tests.hexhub.mirror.release_checks import add_rules, gate, open_world
+from tests.hexhub.mirror.test_release_states import MANUAL
+from tests.support.hex_upstream import LISTS
+from tests.support.locks import mix_lock
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with open_world(tmp_path) as world:
+        world.upstream.publish("oak", "1.0.0")
+        world.upstream.publish("oak", "1.1.0")
+        world.central = await world.start("central")
+        world.branch = await world.start_branch(world.central)
+        yield world
+
+
+@pytest.mark.parametrize("cached", [False, True])
+@pytest.mark.parametrize("versions", [["1.0.0"], ["1.1.0"], ["1.0.0", "1.1.0"]], ids="+".join)
+async def test_no_threshold_passes_a_release_that_the_central_hub_blocks(world, cached, versions):
+    user = world.branch.hub.nobody
+    if cached:
+        assert await gate(user, "oak", versions[0]) == {"passed"}
+    for version in versions:
+        world.upstream.retire("oak", version)  # the lists do not show this
+    await add_rules(world.central, "retired")
+    await world.advance(minutes=5)
+    response = await user.post("/api/check?fail=critical", data=mix_lock({"oak": versions[0]}))
+    assert (response.status, response.value["outcome"]) == (503, "incomplete")
+
+    for version in versions:
+        world.upstream.retire("oak", version, None)
+    for _ in range(2):
+        await world.advance(hours=25)
+        found = await gate(user, "oak", versions[0])
+    assert found == {"passed"}
+
+
+async def test_a_list_of_only_hosted_packages_proves_no_absence(world):
+    world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
+    world.upstream.statuses = dict.fromkeys(LISTS, 403)
+    await add_rules(world.central, "advisory high")
+    assert await gate(world.branch.hub.nobody, "oak", "1.0.0") == {"incomplete"}
+
+
+async def test_a_list_that_is_newer_than_the_entry_is_no_contradiction(world):
+    hub = world.central.hub
+    hub.clock.stop()
+    assert await gate(hub.nobody, "oak", "1.1.0") == {"passed"}
+    await world.advance(seconds=10)
+    await hub.hub.mirror.package("oak", newer_than=hub.clock.now())
+    world.upstream.publish("oak", "1.2.0", age=timedelta())
+    await world.advance(seconds=1)
+    assert await gate(hub.nobody, "oak", "1.2.0") == {"passed"}
+
+
+async def test_misses_at_a_central_hub_do_not_suspend_its_cached_files(world):
+    async def unavailable(_):
+        return Response(status=503, headers={"Retry-After": "120"})
+
+    path, user = "/repo/tarballs/oak-1.0.0.tar", world.branch.hub.nobody
+    assert (await world.central.hub.nobody.get(path)).status == 200
+    world.upstream.outage = unavailable
+    for number in range(2 * FAILURES_MAX):
+        for miss in (f"/repo/packages/miss{number}", f"/builds/otp/os{number}/builds.txt"):
+            assert (await user.get(miss)).status == 503
+    assert (await user.get(path)).status == 200
+    circuits = world.branch.hub.hub.mirror.upstream.circuits
+    assert {each.state for each in circuits.values()} == {"closed"}
+    assert world.central.hub.hub.mirror.upstream.circuit.state == "open"
+
+
+async def test_the_procedure_in_the_manual_works_with_a_closed_hub(world, upstream_keys):
+    private_key = str(upstream_keys[0])
+    central = await world.start("closed", signing_key_file=private_key, anonymous_read="false")
+    reader = await central.hub.user("branch", permissions=("repositories", "api:read"))
+    section = MANUAL.read_text().partition("## Another HexHub as the upstream")[2].split("```")[1]
+    section = section.replace("https://central.example.com", central.hub.url)
+    settings = dict(re.findall(r"export HEXHUB_(\w+)=(\S+)", section))
+    settings["UPSTREAM_AUTH_KEY"] = reader.authorization
+    done = await world.branch("mirror", "key", central.hub.hub.keys.fingerprint, **settings)
+    settings |= dict(re.findall(r"set (\w+)=(\S+)", done.out))
+    branch = await world.start("new", **{name.lower(): each for name, each in settings.items()})
+    assert (await branch.hub.nobody.get("/repo/tarballs/oak-1.0.0.tar")).status == 200
+    assert await gate(branch.hub.nobody, "oak", "1.1.0") == {"passed"}
