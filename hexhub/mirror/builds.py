@@ -43,7 +43,10 @@ async def get(files: VerifiedFiles, file: str) -> CacheResult:
     path = f"builds/{file}"
     if _name(file) == LIST:
         return await files.cache.get(path, LISTS)
-    wanted = await _listed_checksum(files, file)
+    try:
+        wanted = await _listed_checksum(files, file)
+    except NotFound:  # the build may be newer than the cached list
+        wanted = await _listed_checksum(files, file, files.cache.now() - REFETCH_INTERVAL)
     row = files.index.get(path)
     if row is not None and wanted not in (None, row.checksum):
         files.cache.evict(path)

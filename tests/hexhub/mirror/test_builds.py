@@ -71,6 +71,17 @@ async def test_a_build_that_is_not_the_one_of_the_list_is_refused(
     assert (await pair.get("/builds/elixir/main.zip")).status == 502
 
 
+async def test_a_build_that_is_newer_than_the_cached_list_is_served(pair, there):
+    pair.hub.clock.stop()
+    path, listing = f"{FOLDER}/OTP-28.0.tar.gz", f"{FOLDER}/builds.txt"
+    assert [(await pair.get(path)).status for _ in range(3)] == [404] * 3
+    assert pair.between.requests[listing] == 1
+    there[path] = b"new"
+    there[listing] += _line("OTP-28.0", b"new").encode()
+    pair.hub.clock.advance(6)
+    assert (await pair.get(path)).body == b"new"
+
+
 def _zip(body: bytes) -> bytes:
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w") as archive:
