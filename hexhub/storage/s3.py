@@ -51,6 +51,8 @@ PART = 8 << 20
 UPLOADS = 4
 """The maximum number of concurrent uploads. With PART, it limits their memory use."""
 READ_TRIES = 4
+PROGRESS_MIN = 16 * 1024
+"""A read that delivered this many bytes before it failed restarts the count of attempts."""
 PROBE_INTERVAL_S = 3.0
 LISTING_INTERVAL_S = 15.0
 """How often the probe is a listing, which Amazon S3 bills at twelve times the price of HEAD."""
@@ -347,6 +349,7 @@ class S3Storage:
         """Stream a byte range, resuming after connection failures. Raises Unavailable."""
         failed = 0
         while start < end:
+            resumed_at = start
             try:
                 found = await self._client.get_object(
                     **self._named(self._key(checksum)), Range=f"bytes={start}-{end - 1}"
@@ -366,7 +369,7 @@ class S3Storage:
                     self.damage.record(checksum, "missing")
                     raise Damaged(f"{checksum.hex()} is missing from the bucket") from None
                 self._raise_if_archived(error, self._key(checksum))
-                failed += 1
+                failed = 1 if start - resumed_at >= PROGRESS_MIN else failed + 1
                 if failed >= READ_TRIES or error_code(error) in PERMANENT_ERRORS:
                     raise self._error(error) from error
                 await asyncio.sleep(self.clock.timings.s3_retry_s * 2**failed)

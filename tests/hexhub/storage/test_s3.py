@@ -71,7 +71,7 @@ async def test_an_answer_that_ends_early_is_taken_up_where_it_broke(
 ) -> None:
     storage, faults = proxied
     checksum = await put(storage, spool, BODY)
-    faults.cut_after = [100_000, 0, 50_000]
+    faults.cut_after = [100_000, 0, 50_000, 30_000, 30_000, 30_000]
     assert await read(storage, checksum) == BODY
     assert faults.cut_after == []
     faults.cut_after = [10] * 50
