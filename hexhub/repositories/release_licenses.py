@@ -40,7 +40,8 @@ async def of_upstream(mirror: Mirror, package: RegistryPackage, version: str) ->
         row = row or (await mirror.tarball(package.name, version)).row
         return await mirror.licenses.read(row) or ()
     except HubError:
-        if package.releases[-1].version != version or not is_stable(version):
+        is_newest = package.releases[-1].version == version and is_stable(version)
+        if not is_newest or not mirror.is_public:  # a named upstream has no API
             return ()
     try:
         return await mirror.licenses.from_api(package.name) or ()

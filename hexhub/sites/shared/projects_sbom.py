@@ -145,13 +145,8 @@ async def _licenses(hub: Hub, each: LockedRelease, facts: RegistryFacts) -> tupl
         return ()
     if facts.own and release.outer_checksum:
         return await release_licenses.of_tarball(hub.storage, release.outer_checksum)
-    if each.organization != PUBLIC:  # a named upstream has no API
-        mirror = hub.upstreams.mirror(each.organization)
-        row = mirror.copies.get(f"tarballs/{each.name}-{each.version}.tar") if mirror else None
-        return await release_licenses.of_tarball(hub.storage, row.checksum) if row else ()
-    if hub.mirror is None:
-        return ()
-    return await release_licenses.of_upstream(hub.mirror, package, each.version)
+    mirror = hub.upstreams.mirror(each.organization)
+    return await release_licenses.of_upstream(mirror, package, each.version) if mirror else ()
 
 
 def _external_component(each: ExternalDependency) -> Component:

@@ -306,3 +306,9 @@ async def test_project_counts_omit_vendor_packages_that_the_viewer_cannot_read(w
         assert (sum(listed["findings"].values()), listed["incomplete"]) == (count, not count)
         (day,) = (await viewer.get("/api/orgs/globex/projects/shop")).value["history"]
         assert day["high"] + day["low"] == count
+
+
+async def test_an_sbom_has_the_license_of_an_uncached_vendor_release(world):
+    await world.mara.put("/api/orgs/acme/projects/shop/lock", data=MIX_LOCK.encode())
+    (component,) = (await world.mara.get("/api/orgs/acme/projects/shop/sbom")).value["components"]
+    assert component["licenses"]
