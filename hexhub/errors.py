@@ -54,6 +54,10 @@ class NotFound(HubError):
         super().__init__(message)
 
 
+class RemovedUpstream(NotFound):
+    """The upstream removed a public package (404)."""
+
+
 class NotLicensed(NotFound):
     """A vendor refuses the tarball of a release that it lists (404)."""
 

@@ -9,7 +9,7 @@ from itertools import islice
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
-from hexhub.errors import BadRequest, NotFound, TooLarge
+from hexhub.errors import BadRequest, NotFound, RemovedUpstream, TooLarge
 from hexhub.formats.rule_names import display_name
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
@@ -111,6 +111,8 @@ async def _find(call: Call, repository: str, name: str) -> visibility.VisiblePac
     """Find a package. Raises the same NotFound for a missing and an inaccessible one."""
     try:
         return await visibility.find(call, repository, name)
+    except RemovedUpstream:
+        raise
     except NotFound as error:
         what = _name(repository, name)[:100]
         raise NotFound(f"there is no package {what}, or you do not have access") from error

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
@@ -24,6 +24,7 @@ from hexhub.domain.projects.lock_findings import (
     NO_ACCESS,
     NO_UPSTREAM,
     OTHER_REPOSITORY,
+    OUTAGE,
     CheckedRelease,
 )
 from hexhub.errors import BadRequest, Malformed, TooLarge, Unavailable
@@ -162,6 +163,9 @@ async def _mark_inaccessible(
         has_organizations = any(row.name != PUBLIC for row in view.scan(Organization))
         own = set(viewers.repositories(view, call.viewer)) - {PUBLIC}
     is_outsider = has_organizations and not own
+    # rebar.lock names no repositories, so a private package looks like a missing public one.
+    is_strict = kind == "rebar.lock" and has_organizations and (not own or third_party is not None)
+    public_names = await _public_names(call.hub) if is_strict else None
 
     def may_be_private(each: CheckedRelease) -> bool:
         repository = each.release.repository
@@ -174,16 +178,21 @@ async def _mark_inaccessible(
             return (
                 is_outsider or third_party is not None or (has_organizations and names_organization)
             )
-        # rebar.lock names no repositories, so a private package looks like a missing public one.
-        is_strict = is_outsider or (has_organizations and third_party is not None)
-        return kind == "rebar.lock" and is_strict and _is_missing(each)
+        return is_strict and _is_missing(each, public_names)
 
     return await time_slices.gather(
         replace(each, not_checked=NO_ACCESS) if may_be_private(each) else each for each in checked
     )
 
 
-def _is_missing(each: CheckedRelease) -> bool:
+async def _public_names(hub: Hub) -> Container[str] | None:
+    return await hub.mirror.names.cached_names() if hub.mirror else None
+
+
+def _is_missing(each: CheckedRelease, public_names: Container[str] | None) -> bool:
+    """Without the upstream, its cached name list decides. That reveals no private name."""
+    if each.not_checked == OUTAGE and each.release.repository == PUBLIC and not each.contradicted:
+        return public_names is not None and each.release.name not in public_names
     return each.not_checked == NO_UPSTREAM or any(one.kind == "unknown" for one in each.findings)
 
 
@@ -368,10 +377,11 @@ async def recheck(call: Call, lock: ProjectLock) -> Report:
         loaded.releases, repository_scope(call.hub, call.viewer), lock.organization, lock.project
     )
     if unreadable := set(lock.unreadable):
+        public_names = await _public_names(call.hub) if PUBLIC in unreadable else None
         checked = await time_slices.gather(
             replace(each, not_checked=NO_ACCESS)
             if each.release.organization in unreadable
-            and (each.not_checked == OTHER_REPOSITORY or _is_missing(each))
+            and (each.not_checked == OTHER_REPOSITORY or _is_missing(each, public_names))
             else each
             for each in checked
         )

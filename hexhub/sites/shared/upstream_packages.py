@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from hexhub.domain.rules.known_package import KnownPackage
-from hexhub.errors import HubError, NotFound
+from hexhub.errors import HubError, NotFound, RemovedUpstream
 from hexhub.formats import registry as wire, resource_path
 from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
@@ -33,7 +33,7 @@ async def find(call: Call, name: str) -> tuple[Package, list[Release], KnownPack
         _, known = await mirror.releases.package(name)
     except NotFound:
         if (await mirror.releases.cached_package(name)).removed:
-            raise NotFound(f"The upstream removed {name}. It cannot be installed.") from None
+            raise RemovedUpstream(f"The upstream removed {name}. It cannot be installed.") from None
         raise
     package = known.entry
     assert package is not None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import patch
 
@@ -15,6 +16,8 @@ from hexhub.sites.operator.mirror import statistics
 from hexhub.sites.shared import rule_verdicts
 from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub.mirror.test_upstream_removals import Staff
+from tests.hexhub.packages import package
+from tests.hexhub.sites.mcp.test_read_docs import call_tool
 from tests.support.locks import mix_lock
 
 
@@ -116,3 +119,24 @@ async def test_absence_is_confirmed_by_the_list_if_there_is_one(pair, fault, onl
     for name in ("nowhere", "pine"):
         status = await pair.hub.hub.mirror.releases.lookup(name, "2.0.0")
         assert (status.state, status.as_of is None) == (State.ABSENT, False)
+
+
+@pytest.mark.parametrize("query", ["", "&allow_incomplete=true"])
+async def test_a_rebar_lock_without_a_key_is_no_access_while_offline(pair, query):
+    await pair.publish("pine", "1.0.0")
+    await pair.hub.organization("acme", pair.mara)
+    assert (await pair.mara.publish(package("billing"), repository="acme")).status == 201
+    upstream = pair.hub.hub.mirror.upstream
+    upstream.adjust(replace(upstream.settings, offline=True))
+    pair.hub.clock.ahead += timedelta(days=1)
+    for name, status in (("billing", 403), ("nowhere", 403), ("pine", 200 if query else 503)):
+        lock = f'[{{<<"{name}">>,{{pkg,<<"{name}">>,<<"1.0.0">>}},0}}].'.encode()
+        response = await pair.hub.nobody.post(f"/api/check?fail=high{query}", data=lock)
+        assert response.status == status, name
+
+
+async def test_mcp_reports_a_removed_package(pair):
+    await remove_checked_release(pair, None)
+    assert (await gate(pair, "pine", "1.1.0")).status == 422
+    text = await call_tool(pair.mara, "explain", package="pine", version="1.1.0")
+    assert "The upstream removed pine" in text
