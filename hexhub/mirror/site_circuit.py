@@ -57,6 +57,8 @@ class SiteCircuit(Circuit):
         return result
 
     async def _send_to_site(self, request: Callable[[], Awaitable[T]]) -> T:
+        async with self._probe_lock:
+            pass  # a running probe may open the circuit
         with self.guard():
             try:
                 return await request()

@@ -356,7 +356,9 @@ async def test_ten_minutes_of_a_dead_upstream_pile_up_nobody(pair: Pair) -> None
         assert {answer.status for answer in answers} == {503}
         assert mirrored.under_way == 0
         assert any("Retry-After" in answer.headers for answer in answers) == (minute == 0)
-    assert pair.between.total < 60
+    probes = pair.between.requests["/public_key"]
+    assert probes <= 2  # aiohttp repeats a request once after a reset
+    assert pair.between.total - probes < 60
 
 
 async def test_erlang_clients_are_not_asked_to_wait_for_a_long_outage(pair: Pair) -> None:
