@@ -65,6 +65,7 @@ def admit(
         counted=terms.counted if request.method == "GET" else (),
         validated_at=terms.validated_at,
         renewed_by=terms.renewed_by,
+        deadline=terms.deadline,
         path=path,
         size=size,
     )

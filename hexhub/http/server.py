@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+from collections.abc import Hashable
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Protocol
 
 from aiohttp.http_exceptions import LineTooLong
@@ -19,6 +21,7 @@ from hexhub.http.dispatch import Dispatcher
 from hexhub.http.response_cache import socket_io
 from hexhub.http.response_cache.framing import Framing
 from hexhub.http.response_cache.lookup import CacheLookup, Hit
+from hexhub.http.response_cache.pending_misses import WAITS_MAX, PendingMiss
 from hexhub.http.response_cache.socket_io import HEAD_S, KEEPALIVE_S, STALL_S
 
 HEADER_SIZE_MAX = 32 * 1024
@@ -75,10 +78,13 @@ class Connection(RequestHandler):
         "_handed",
         "_head_timer",
         "_idle",
+        "_miss",
         "_peer",
+        "_pending_misses",
         "_response_cache",
         "_rest",
         "_untouched",
+        "_waiting",
         "cache_consulted",
     )
 
@@ -92,6 +98,10 @@ class Connection(RequestHandler):
         super().__init__(server, **settings)
         self._response_cache = cache
         self._handed = handed
+        self._pending_misses = server.pending_misses
+        self._miss: PendingMiss | None = None
+        self._waiting = b""
+        """A request that waits for another connection's miss."""
         self._framing = Framing()
         self._body: StreamReader = EMPTY_PAYLOAD
         """The body of the last request that aiohttp parsed."""
@@ -121,13 +131,17 @@ class Connection(RequestHandler):
         if self._handed is not None and self._handed.data:
             self.data_received(self._handed.data)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes, waits: int = WAITS_MAX) -> None:
         """Serve a request from the response cache if possible, or pass the bytes to aiohttp."""
         cache = self._response_cache
         if cache is not None and data:
+            if self._waiting:  # pipelined requests must stay in order
+                data, self._waiting = self._waiting + data, b""
             idle = self._idle or self._is_idle()
             self._idle = False
             if idle and (hit := cache.find(data, self._peer)) and self._send(cache, hit):
+                return
+            if idle and waits and self._share_miss(cache, data, waits):
                 return
             if self._rest is not None and self.transport is not None:
                 # uvloop starts reading after `connection_made`, even if that call paused it.
@@ -142,6 +156,28 @@ class Connection(RequestHandler):
         if self._messages:
             self._body = self._messages[-1][1]
             self._end_broken_body()
+
+    def _share_miss(self, cache: CacheLookup, data: bytes, waits: int) -> bool:
+        """Wait for an identical miss, if there is one. Otherwise, let others wait for this one."""
+        if (key := cache.missing(data)) is None:
+            return False
+        if (pending := self._pending_misses.get(key)) is None:
+            self._miss = PendingMiss(self._pending_misses, key)
+            return False
+        self._waiting = data
+        self._next_keepalive_close_time = self._loop.time() + KEEPALIVE_S
+        pending.wait(partial(self._resume, waits - 1))
+        return True
+
+    def _resume(self, waits: int) -> None:
+        data, self._waiting = self._waiting, b""
+        if data and self.transport is not None and not self.transport.is_closing():
+            self.data_received(data, waits)
+
+    def _finish_miss(self) -> None:
+        if self._miss is not None:
+            self._miss.finish()
+            self._miss = None
 
     def _end_broken_body(self) -> None:
         """Fail the pending body read after a framing error.
@@ -158,6 +194,7 @@ class Connection(RequestHandler):
         self, request: BaseRequest, resp: StreamResponse, start_time: float | None
     ) -> tuple[StreamResponse, bool]:
         """Send a response and count it: aiohttp does not track requests that have yet to start."""
+        self._finish_miss()
         resp, reset = await super().finish_response(request, resp, start_time)
         if resp.keep_alive and not reset:
             self._completed += 1
@@ -180,8 +217,10 @@ class Connection(RequestHandler):
     @property
     def busy(self) -> bool:
         """Whether a request is in progress or its response is still buffered."""
-        return self._current_request is not None or (
-            self.transport is not None and self.transport.get_write_buffer_size() > 0
+        return (
+            self._current_request is not None
+            or bool(self._waiting)
+            or (self.transport is not None and self.transport.get_write_buffer_size() > 0)
         )
 
     def _is_idle(self) -> bool:
@@ -290,6 +329,7 @@ class Connection(RequestHandler):
     def connection_lost(self, exc: BaseException | None) -> None:
         """Cancel the header timeout and any unfinished cached response."""
         self._head_timer.cancel()
+        self._finish_miss()
         if self._rest is not None:
             self._rest.cancel()
         super().connection_lost(exc)
@@ -311,6 +351,7 @@ class HttpServer(Server):
     def __init__(self, dispatcher: Dispatcher, cache: CacheLookup | None = None) -> None:
         self._response_cache = cache
         self._dispatcher = dispatcher
+        self.pending_misses: dict[Hashable, PendingMiss] = {}
         self.readers: ReaderStatistics | None = None
         super().__init__(
             dispatcher,

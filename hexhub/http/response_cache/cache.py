@@ -64,6 +64,8 @@ class CachedResponse(msgspec.Struct, frozen=True, array_like=True):
     size: int = 0
     renewed_by: int | None = None
     """A slot with a time. If it is after `validated_at`, both that and `until` move forward."""
+    deadline: float = math.inf
+    """Like `until`, but never renewed."""
 
 
 DATE, AGE = b"\r\nDate: \0", b"\r\nAge: \0"

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import time
 from bisect import bisect_left
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from functools import lru_cache
 from time import monotonic
 from typing import TYPE_CHECKING, Any, TypeAlias
@@ -43,6 +43,7 @@ MEMO_KEY_MAX = 2048
 """Longer header values are not memoized, which bounds the memory of the memos."""
 RELEARN_AFTER = 2048
 """Requests with other headers after which the layout changes. This bounds the time spent compiling."""
+DOWNLOADS = (b"GET /repo", b"GET /packages/", b"GET /tarballs/", b"GET /upstreams/")
 
 Hit: TypeAlias = tuple[CacheEntry, bytes, Grant | None, bytes, str, float]
 """Entry, response head, grant, request ID, client IP address, start time."""
@@ -149,6 +150,24 @@ class CacheLookup:
         head = request_id.join((entry.before_id, entry.after_id))
         return entry, head, grant, request_id, client[0], began
 
+    def missing(self, data: bytes) -> Hashable | None:
+        """After `find` failed for a repository request, identify the missing response or grant."""
+        is_download = data.startswith(DOWNLOADS) and b"text/html" not in data
+        if self.closing or not is_download or len(data) > HEAD_SIZE_MAX:
+            return None
+        if (match := match_request(data)) is None:
+            return None
+        values = match.groups()
+        request, tags, profile = values[0], values[3], self.profile(values[PROFILE_START:])
+        if tags:
+            entry = self._find_conditional(request, profile, tags.strip())
+        else:
+            entry = self._get_entry((request, profile.variant))
+        if entry is None:
+            return request, profile.variant, tags
+        grant = (profile.credential, entry.response.scope)
+        return grant if entry.response.scope and grant not in self.cache.grants else None
+
     def record(self, hit: Hit) -> None:
         """Count and log a response that was sent."""
         entry, _, grant, request_id, ip, began = hit
@@ -192,7 +211,8 @@ class CacheLookup:
         if response.renewed_by is not None and until is not None and validated_at is not None:
             later = max(0.0, self._counters[response.renewed_by] / 1000 - validated_at)
             until, validated_at = until + later, validated_at + later
-        if until is not None and until < entry.refresh_at:
+        until = response.deadline if until is None else min(until, response.deadline)
+        if until < entry.refresh_at:
             if until <= now:
                 self.cache.remove(response)
                 return False

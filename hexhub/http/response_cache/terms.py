@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 import msgspec
 
 from hexhub.derived.change_counters import Stamp
@@ -21,4 +23,5 @@ class CacheTerms(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the file that holds the body is permanent."""
     validated_at: float | None = None
     renewed_by: int | None = None
+    deadline: float = math.inf
     actor: str | None = None

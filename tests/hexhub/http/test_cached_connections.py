@@ -9,10 +9,13 @@ from types import SimpleNamespace
 import pytest
 import uvloop
 
+from hexhub.http.response_cache import pending_misses
 from hexhub.http.server import HttpServer, TransferredConnection
+from hexhub.sites.shared import archives
 from tests.hexhub import hubs
 from tests.hexhub.raw import Wire, wire
 from tests.support.packages import tarball
+from tests.support.polling import eventually
 
 BUSY_READER = SimpleNamespace(give_back=lambda *_: False)
 
@@ -95,3 +98,61 @@ async def test_an_idle_connection_is_closed_even_if_it_only_had_hits(
         async with connected(lambda: servers[0].adopt_connection(handed)) as (client, _):
             assert (await client.answer()).status == 200
             assert await client.closed()
+
+
+@pytest.fixture
+def handler(monkeypatch):
+    """Records the credential of each download's handler, which waits until `resumed` is set."""
+    state, serve = SimpleNamespace(callers=[], resumed=asyncio.Event()), archives.tarball
+
+    async def paused(call, file):
+        state.callers.append(call.actor.name)
+        await state.resumed.wait()
+        return await serve(call, file)
+
+    monkeypatch.setattr(archives, "tarball", paused)
+    monkeypatch.setattr(pending_misses, "WAIT_S", 600)
+    return state
+
+
+def waiting(server):
+    return sum(bool(connection._waiting) for connection in server.connections)
+
+
+async def test_identical_misses_share_a_handler_but_not_a_permission(tmp_path, servers, handler):
+    path = "/repos/acme/tarballs/acorn-1.0.0.tar"
+    async with hubs.running(tmp_path) as hub:
+        mara, stranger = await hub.user("mara"), await hub.user("nils")
+        await hub.organization("acme", mara)
+        await mara.publish(tarball("acorn", "1.0.0", {"a": b""}), repository="acme")
+        first = asyncio.create_task(mara.get(path))
+        await eventually(lambda: handler.callers)
+        others = asyncio.gather(*(each.get(path) for each in [mara, stranger] * 4))
+        await eventually(lambda: waiting(servers[0]) == 8)
+
+        handler.resumed.set()
+
+        assert [each.status for each in [await first, *await others]] == [200, *[200, 404] * 4]
+        assert (handler.callers, servers[0].pending_misses) == (["mara"], {})
+
+
+@pytest.mark.parametrize("cause", ["timeout", "disconnect", "pipelining"])
+async def test_a_request_stops_waiting_for_a_slow_miss(tmp_path, servers, handler, cause):
+    download = request("/tarballs/missing-1.0.0.tar")
+    async with hubs.running(tmp_path) as hub:
+        await warm(hub, "/names")
+        if cause == "timeout":
+            pending_misses.WAIT_S = 0.01  # the fixture restores it
+        async with connected(servers[0], download) as (first, _):
+            await eventually(lambda: handler.callers)
+            async with connected(servers[0]) as (second, connection):
+                connection.data_received(download)
+                assert (connection.busy, waiting(servers[0])) == (True, 1)
+                if cause == "disconnect":
+                    first.writer.close()
+                elif cause == "pipelining":
+                    second.send(request("/names"))
+                await eventually(lambda: len(handler.callers) == 2)
+                handler.resumed.set()
+                assert (await second.answer()).status == 404
+                assert cause != "pipelining" or (await second.answer()).status == 200
