@@ -87,6 +87,8 @@ class CacheIndex:
         """Invalidate the responses and other values derived from a file."""
         self.changes += 1
         self.on_change(self.key(path))
+        if path.startswith("tarballs/"):  # `tarballs/NAME` stands for all of a package's
+            self.on_change(self.key(path.partition("-")[0]))
 
     async def load_removed(self) -> None:
         """Load the paths marked as removed, once per start or snapshot restore."""

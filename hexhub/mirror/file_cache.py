@@ -98,6 +98,8 @@ class CacheResult:
     """How much longer a hit stays fresh; None if it never expires."""
     listed: bool = False
     """Whether the signed lists confirmed the file. It then stays fresh as long as they do."""
+    deadline: datetime | None = None
+    """When the verdict that allowed the response ends, even if the file is still fresh."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,9 +20,9 @@ import structlog
 from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.operations import cached_files
-from hexhub.domain.rules.known_package import KnownPackage, State
+from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.release_rules import RuleSet
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed, Unavailable
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats import registry as wire, resource_path
 from hexhub.mirror import builds, installs
 from hexhub.mirror.cache_import import CacheImport
@@ -38,11 +38,12 @@ from hexhub.mirror.prefetched_files import PrefetchedFiles
 from hexhub.mirror.private_names import PrivateNames
 from hexhub.mirror.release_status import ReleaseStatuses
 from hexhub.mirror.search import UpstreamSearch
+from hexhub.mirror.tarball_downloads import TarballDownloads
 from hexhub.mirror.upstream import Upstream
 from hexhub.mirror.upstream_licenses import UpstreamLicenses
 from hexhub.mirror.validation_times import ValidationTimes
 from hexhub.mirror.verdicts import UpstreamVerdicts
-from hexhub.mirror.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of
+from hexhub.mirror.verified_files import VerifiedFiles
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import open_referenced
 from hexhub.storage.damage import Damaged
@@ -103,7 +104,7 @@ class Mirror:
         self.can_download: Callable[[str], Awaitable[bool]] | None = None
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
         self._storage = storage
-        self._unchecked_tarball = replace(files.tarball, prepare=self._require_listed)
+        self._tarballs = TarballDownloads(files, self.names, self.releases, self.verdicts)
 
     @property
     def rules(self) -> RuleSet:
@@ -136,65 +137,18 @@ class Mirror:
 
     async def tarball(self, name: str, version: str) -> CacheResult:
         """Return a tarball verified against the signed registry. Raises RefusedByRule."""
-        self.names.require_public(name)
-        path = f"tarballs/{name}-{version}.tar"
-        known = KnownPackage(name)
-        kept, kind = self.copies.get(path), self.verified.tarball
-        if kept is not None and kept.removed_at is not None and self.rules.needs_facts:
-            known = await self.releases.cached_package(name)  # its package may no longer exist
-        needs_no_entry = kept is None and self.is_public and not self.rules.rules
-        if needs_no_entry and self.copies.get(f"packages/{name}") is not None:
-            # Only the member that verifies the tarball reads the entry. An uncached entry is
-            # fetched first, or the two downloads would share one deadline.
-            await self.names.require_requestable(name)
-            kind = self._unchecked_tarball
-        elif kept is None or (
-            self.rules.needs_facts and (known.releases.get(version) or not kept.removed_at)
-        ):
-            known = await self._package_with(name, version)
-        if self.rules.rules:
-            await self.verdicts.require_allowed(known, version)
+        release = await self._tarballs.resolve(name, version)
+        until = await self._tarballs.decide(release)
         try:
-            return await self.mirrored.get(path, kind)
-        except NotFound:
-            if self.is_public:
-                raise
-            raise NotLicensed(
-                f"the upstream {self.upstream.name} lists {name} {version}, but refuses its "
-                "tarball. If its license does not cover this release, use an older one"
-            ) from None
-        except BadUpstreamResponse:
-            # The release may have been republished since its registry entry was cached.
-            if kind is self._unchecked_tarball:
-                known = await self.releases.cached_package(name)
-            _, package = await self.package(name, newer_than=self.now())
-            if checksum_of(package, version) == checksum_of(known.entry, version):
-                raise
-        self.mirrored.clear_failure(path)
-        if self.rules.rules:  # the new content can have another license
-            await self.verdicts.require_allowed(await self._package_with(name, version), version)
-        return await self.mirrored.get(path, self.verified.tarball)
-
-    async def _require_listed(self, path: str) -> None:
-        """Load the registry entry that verifies a tarball. Raises NotFound."""
-        name, _, rest = path.removeprefix("tarballs/").partition("-")
-        await self._package_with(name, rest.removesuffix(".tar"))
-
-    async def _package_with(self, name: str, version: str) -> KnownPackage:
-        """The package, fetched again when it lacks this release. Raises NotFound."""
-        _, known = await self.releases.package(name, trust_lists=True)
-        if version not in known.releases:
-            _, known = await self.releases.package(name, newer_than=self.now() - REFETCH_INTERVAL)
-        # A cached tarball is served even after its removal, since lock files refer to it.
-        if version not in known.releases and not self.copies.get(f"tarballs/{name}-{version}.tar"):
-            raise NotFound
-        return known
+            return await self._tarballs.fetch(release, until)
+        except BadUpstreamResponse as mismatch:
+            return await self._tarballs.verify_again(release, mismatch)
 
     async def docs(self, name: str, version: str) -> CacheResult:
         """Return a release's docs archive, fetching and caching it if needed."""
         await self.names.require_requestable(name)
         if version in self.facts.get(name).removals:  # a stale proxy may still have its docs
-            await self._package_with(name, version)
+            await self._tarballs.package_with(name, version)
             if (await self.releases.cached(name, version)).state is State.REMOVED:
                 raise NotFound
         return await self.mirrored.get(f"docs/{name}-{version}.tar.gz", self.verified.docs)
@@ -235,7 +189,7 @@ class Mirror:
         path = request.path
         kind = await self.cache_policy(path)
         if kind is self.verified.tarball:
-            await self._require_listed(path)
+            await self._tarballs.require_listed(path)
         found = await self.mirrored.fetch_for_peer(
             path, kind, request.newer_than, stores_body=request.stores_body
         )

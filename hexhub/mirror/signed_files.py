@@ -59,6 +59,7 @@ class SignedFiles:
         self._executor = ThreadPoolExecutor(1, "mirror")
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
         self._lists: dict[str, tuple[bytes, ListEntries]] = {}
+        self._listed: LRUCache[tuple[bytes, str], wire.VersionsEntry] = LRUCache(DECODED_MAX)
         self._unreadable_until: dict[bytes, datetime] = {}
         self._reading = SingleFlight[bytes]()
         self._decoding = SingleFlight[wire.RegistryPackage]()
@@ -208,7 +209,9 @@ class SignedFiles:
         if row is None or (retry_at is not None and self.cache.now() < retry_at):
             return None
         try:
-            entry = versions_entry(await self.read_list(row), name)
+            if (entry := self._listed.get((row.checksum, name))) is None:
+                entry = versions_entry(await self.read_list(row), name)
+                self._listed[row.checksum, name] = entry
         except HubError:  # each attempt may wait for the storage
             self._unreadable_until = {row.checksum: self.cache.now() + UNREADABLE_FOR}
             return None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import datetime
 
 
 @dataclass(frozen=True, slots=True)
@@ -11,3 +12,5 @@ class SignedResource:
 
     body: bytes
     etag: str
+    until: datetime | None = None
+    """When a release that it omits leaves its cooldown."""

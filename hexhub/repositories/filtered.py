@@ -119,7 +119,7 @@ class FilteredRepositories:
                 until = next_expiry(blocked)
             else:
                 payload, until = self._list(view, repository, path, rules)
-        return Signed(source, until, signing.sign(payload, self._key.private))
+        return Signed(source, signing.sign(payload, self._key.private, until))
 
     def _list(
         self, view: View, repository: str, path: str, rules: RuleSet

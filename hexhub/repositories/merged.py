@@ -67,6 +67,8 @@ class MergedRepository:
         if made is None:
             sign = partial(self._sign, copy, known, verdicts.blocked, offered, source)
             made = await self._signing.run((copy.row.path, source), sign)
+        if verdicts.until is not None:
+            copy = replace(copy, deadline=verdicts.until)
         return MergedFile(made.resource, copy if offered is None else offline.short_lived(copy))
 
     async def _sign(
@@ -88,7 +90,7 @@ class MergedRepository:
             encode = partial(wire.encode_package, replace(package, releases=releases))
             is_large = len(releases) > OFF_LOOP_RELEASES
             payload = await files.on_thread(encode) if is_large else encode()
-        signed = Signed(source, None, signing.sign(payload, self._key.private))
+        signed = Signed(source, signing.sign(payload, self._key.private))
         return self._memo.put(copy.row.path, signed)
 
     async def blocked(self, known: KnownPackage) -> Blocked:
@@ -151,7 +153,7 @@ class MergedRepository:
             return signing.sign(payload, self._key.private)
 
         resource = await self._mirror.verified.on_thread(build)
-        return self._memo.put(path, Signed(source, None, resource))
+        return self._memo.put(path, Signed(source, resource))
 
 
 class ResignedRepositories:

@@ -27,10 +27,9 @@ K = TypeVar("K", bound=Hashable)
 
 @dataclass(frozen=True, slots=True)
 class Signed:
-    """A signed resource, its input revisions, and when a time-based rule invalidates it."""
+    """A signed resource and its input revisions."""
 
     source: tuple[object, ...]
-    until: datetime | None
     resource: SignedResource
 
 
@@ -43,9 +42,10 @@ class SignedMemo(Generic[K]):
     def get(self, key: K, source: tuple[object, ...], now: datetime) -> Signed | None:
         """Return the cached resource if it was built from `source` and has not expired."""
         found = self._signed.get(key)
-        if found is None or found.source != source or (found.until and found.until <= now):
+        if found is None or found.source != source:
             return None
-        return found
+        until = found.resource.until
+        return found if until is None or now < until else None
 
     def put(self, key: K, signed: Signed) -> Signed:
         """Cache a resource and return it."""
@@ -66,7 +66,7 @@ def remove_blocked(package: wire.RegistryPackage, blocked: Blocked) -> wire.Regi
     return replace(package, releases=left)
 
 
-def sign(payload: bytes, key: RSAPrivateKey) -> SignedResource:
+def sign(payload: bytes, key: RSAPrivateKey, until: datetime | None = None) -> SignedResource:
     """Sign a payload with this hub's key and compute its strong ETag."""
     body = wire.seal(payload, key)
-    return SignedResource(body, f'"{hashlib.sha256(body).hexdigest()[:32]}"')
+    return SignedResource(body, f'"{hashlib.sha256(body).hexdigest()[:32]}"', until)

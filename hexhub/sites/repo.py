@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from urllib.parse import quote
 
+import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
@@ -134,6 +135,8 @@ async def registry(call: Call) -> StreamResponse:
         signed = await visibility.registry_resource(
             call.hub, archives.viewer(call), archives.repository(call), path
         )
+    if call.cache_terms is not None and signed.until is not None:
+        call.cache_terms = msgspec.structs.replace(call.cache_terms, until=signed.until.timestamp())
     headers = {
         "Content-Type": OCTETS,
         "Cache-Control": f"{archives.cache_scope(call)}, {REVALIDATE}",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 
@@ -30,7 +31,7 @@ FOR_A_MINUTE = "max-age=60"
 FOR_A_WEEK = "max-age=604800"
 FOR_AN_HOUR = "max-age=3600"
 SHORT_TTL_S = 1.0
-"""Lifetime of a cached response that is stale, or depends on time or other files, as rules do."""
+"""Lifetime of a cached response that is stale, or depends on many files, as lists do."""
 
 
 def cache_headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
@@ -58,9 +59,7 @@ async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -
         return await mirror.releases.signed_file(_name(path))
 
     topic = path.removeprefix("packages/") if "/" in path else ""
-    return await _serve(
-        call, mirror, find, scope, FOR_A_MINUTE, _stamp(call, topic, mirror.copies.key(path))
-    )
+    return await _serve(call, mirror, find, scope, FOR_A_MINUTE, _stamp(call, mirror, topic, path))
 
 
 async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
@@ -69,7 +68,7 @@ async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> Str
     merged = registry.merged if mirror.is_public else registry.resigned.of(mirror)
     assert merged is not None
     topic = path.removeprefix("packages/") if "/" in path else ""
-    stamp = _stamp(call, topic, mirror.copies.key(path))
+    stamp = _stamp(call, mirror, topic, path, *mirror.verdicts.dependencies(topic, of_package=True))
     if path in ("names", "versions"):
         found = await merged.list(path)
     else:
@@ -112,7 +111,7 @@ async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamRe
             lambda: mirror.tarball(wanted.name, wanted.version),
             scope,
             age,
-            _stamp(call, wanted.name, mirror.copies.key(path)),
+            _stamp(call, mirror, wanted.name, path, *mirror.verdicts.dependencies(wanted.name)),
         )
 
 
@@ -162,9 +161,10 @@ def has_permanent_files(call: Call) -> bool:
     return layers_of(call.hub.storage).directory is not None
 
 
-def _stamp(call: Call, package: str, key: str) -> Stamp:
+def _stamp(call: Call, mirror: Mirror, package: str, *paths: str) -> Stamp:
+    slots = {invalidation.file_slot(mirror.copies.key(path)) for path in paths}
     # Publishing `pine` here also withholds the upstream's `Pine`.
-    return call.hub.topics.stamp((PUBLIC, package.lower()), invalidation.file_slot(key))
+    return call.hub.topics.stamp((PUBLIC, package.lower()), *slots)
 
 
 def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) -> None:
@@ -175,7 +175,7 @@ def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp
     now = call.now.timestamp()
     fresh_for = CURRENT_FOR - copy.age if copy.listed else copy.fresh_for
     seconds = None if fresh_for is None else fresh_for.total_seconds()
-    short = copy.failed or "/" not in copy.row.path or bool(mirror.rules.rules)
+    short = copy.failed or "/" not in copy.row.path
     if short:
         seconds = SHORT_TTL_S if seconds is None else min(seconds, SHORT_TTL_S)
     # The shared word holds the time of the public upstream's polls.
@@ -187,6 +187,7 @@ def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp
         files=has_permanent_files(call),
         validated_at=now - copy.age.total_seconds(),
         renewed_by=UPSTREAM_LISTS if renewed else None,
+        deadline=copy.deadline.timestamp() if copy.deadline else math.inf,
     )
 
 

@@ -118,6 +118,11 @@ class KnownPackage:
             ),
         )
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether validating the same entry and list again cannot change any release's facts."""
+        return not (self.retained or self.is_contradicted or self.is_amended)
+
     def state(self, version: str) -> State:
         """Return a release's state. Absence needs current evidence, so it is never the result."""
         if version in self.removed:

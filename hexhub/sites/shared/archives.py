@@ -66,8 +66,6 @@ def allow_caching(
     hub, where = call.hub, repository(call)
     if call.actor.anonymous and (where != PUBLIC or not may_read_hosted(call)):
         return
-    if where != PUBLIC and hub.registry.filtered.rules.for_repository(where).rules:
-        for_s = repo_mirror.SHORT_TTL_S
     call.cache_terms = CacheTerms(
         stamp=hub.topics.stamp((where, package)),
         until=None if for_s is None else call.now.timestamp() + for_s,

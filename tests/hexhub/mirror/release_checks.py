@@ -40,7 +40,7 @@ class World:
         url = central.hub.url
         return await self.start(name, upstream_url=url, upstream_repo_url=f"{url}/repo")
 
-    async def start_member(self, name, role="voter"):
+    async def start_member(self, name, role="voter", **settings):
         """Start or restart a member of the cluster that the first such call creates."""
         port = self._members.setdefault(name, free_ports(1)[0])
         first, first_port = next(iter(self._members.items()))
@@ -54,6 +54,7 @@ class World:
                 cluster_expect="1" if name == first else "3",
                 cluster_port=str(port),
                 cluster_nodes=f"{first}@127.0.0.1:{first_port}",
+                **settings,
             )
         await eventually(lambda: all(map(self._is_connected, self._members)))
         return node
