@@ -50,7 +50,7 @@ class MirrorCollector(Collector):
         yield GaugeMetricFamily(
             "hexhub_mirror_removed_upstream",
             "Cached tarballs of releases that the upstream removed, perhaps as malware.",
-            value=len(mirror.copies.removed),
+            value=mirror.cached.removed_count,
         )
         yield GaugeMetricFamily(
             "hexhub_mirror_fetches",

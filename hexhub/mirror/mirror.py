@@ -30,6 +30,7 @@ from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fact_store import FactStore
 from hexhub.mirror.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.inventory import Inventory
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.list_poller import ListPoller
 from hexhub.mirror.offline import OfflineRegistry
@@ -79,6 +80,9 @@ class Mirror:
         self.upstream = upstream
         self.is_public = upstream.name == PUBLIC
         self.copies = CacheIndex(store, clock, upstream.name)
+        self.cached = Inventory(self.copies)
+        """The view of `copies` for code outside this package."""
+        self.store = store
         validations = ValidationTimes(
             folder / f"{upstream.name}.validations", upstream.settings.urls["repo"], clock.now
         )
@@ -256,6 +260,10 @@ class Mirror:
             if row.path.startswith("packages/"):
                 self.verified.facts.before_eviction(row)
             self.mirrored.evict(row.path)
+
+    async def flush(self) -> bool:
+        """Replicate the downloads and evictions so far. Returns False on a cluster error."""
+        return await self.copies.flush()
 
     def has_facts(self, path: str) -> bool:
         """Whether a path is the registry entry of a package with stored facts."""

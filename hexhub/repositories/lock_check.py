@@ -258,9 +258,7 @@ class LockCheck:
                 await asyncio.sleep(0)
 
         # Cached entries first, so that a hanging upstream cannot use up their time.
-        cold = await time_slices.gather(
-            mirror.copies.get(f"packages/{one.name}") is None for one in remote
-        )
+        cold = await time_slices.gather(mirror.cached.entry(one.name) is None for one in remote)
         pending = (remote[i] for i in sorted(range(len(remote)), key=cold.__getitem__))
         with suppress(TimeoutError):
             async with asyncio.timeout(self._timings.lock_check_s):

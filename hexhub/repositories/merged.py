@@ -102,7 +102,7 @@ class MergedRepository:
         blocked = {**verdicts.blocked, **dict.fromkeys(verdicts.unchecked, LICENSE_UNAVAILABLE)}
         if offered is None:
             return blocked
-        cached = mirror.copies.tarballs(known.name)
+        cached = mirror.cached.tarballs(known.name)
         for version in known.releases.keys() - offered:
             if version in cached:
                 blocked.setdefault(version, DEPENDENCY_NOT_CACHED)
@@ -137,7 +137,7 @@ class MergedRepository:
         entries = await self._mirror.offline.filter_index(path, entries)
         ours = await self._own.entries(PUBLIC, path) if self._own else {}
         hidden = self._mirror.names.withheld_among(entries)
-        with self._mirror.copies.store.view() as view:
+        with self._mirror.store.view() as view:
             yields = package_sources.yielded(view)
         rules = self._mirror.rules
         kept = {name: entry for name, entry in ours.items() if name not in yields}

@@ -36,7 +36,7 @@ async def of_tarball(storage: Storage, checksum: bytes) -> tuple[str, ...]:
 async def of_upstream(mirror: Mirror, package: RegistryPackage, version: str) -> tuple[str, ...]:
     """The licenses of an upstream release; empty if unknown. Never downloads a blocked release."""
     try:
-        row = mirror.copies.get(f"tarballs/{package.name}-{version}.tar")
+        row = mirror.cached.tarball(package.name, version)
         row = row or (await mirror.tarball(package.name, version)).row
         return await mirror.licenses.read(row) or ()
     except HubError:

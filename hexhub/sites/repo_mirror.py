@@ -162,7 +162,7 @@ def has_permanent_files(call: Call) -> bool:
 
 
 def _stamp(call: Call, mirror: Mirror, package: str, *paths: str) -> Stamp:
-    slots = {invalidation.file_slot(mirror.copies.key(path)) for path in paths}
+    slots = {invalidation.file_slot(mirror.cached.key(path)) for path in paths}
     # Publishing `pine` here also withholds the upstream's `Pine`.
     return call.hub.topics.stamp((PUBLIC, package.lower()), *slots)
 
@@ -183,7 +183,7 @@ def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp
     call.cache_terms = CacheTerms(
         stamp=stamp,
         until=None if seconds is None else now + seconds,
-        counted=hit_counts.mirrored_key(mirror.copies.key(copy.row.path), copy.state),
+        counted=hit_counts.mirrored_key(mirror.cached.key(copy.row.path), copy.state),
         files=has_permanent_files(call),
         validated_at=now - copy.age.total_seconds(),
         renewed_by=UPSTREAM_LISTS if renewed else None,

@@ -47,7 +47,7 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
         "fetched_at": row.fetched_at,
         "removed_at": row.removed_at,
         "checked_at": mirror.mirrored.validated_at(row),
-        "used_at": mirror.copies.last_used(row),
+        "used_at": mirror.cached.last_used(row),
     }
 
 
@@ -63,7 +63,7 @@ async def list_cached(
     """Every cached file, or those of one package."""
     mirror = require_mirror(call)
     with call.hub.store.view() as view:
-        rows = mirror.copies.scan(view, after or "")
+        rows = mirror.cached.scan(view, after or "")
         rows = (row for row in rows if package is None or _belongs_to_package(row, package))
         return list_response(call, rows, lambda row: _row(mirror, row), key=lambda row: row.path)
 
@@ -110,7 +110,7 @@ async def _refetch_signed(call: Call, path: str) -> CachedFile:
 
 
 def _find_cached(call: Call, path: str) -> CachedFile:
-    row = require_mirror(call).copies.get(path)
+    row = require_mirror(call).cached.get(path)
     if row is None:
         raise NotFound(f"{path} is not cached")
     return row
@@ -121,7 +121,7 @@ def _find_cached(call: Call, path: str) -> CachedFile:
 async def verify(call: Call, *, path: str) -> object:
     """Check the hash of one cached file, and the signature of a registry resource."""
     mirror = require_mirror(call)
-    await mirror.copies.wait_until_stored(path)
+    await mirror.cached.wait_until_stored(path)
     row = _find_cached(call, path)
     try:
         blob = await call.hub.storage.open(row.checksum)
@@ -148,10 +148,15 @@ async def evict(
     prefetched: list[str] = []
     if path is not None:
         prefetched = mirror.prefetched.among([path])
-        is_evicted = mirror.copies.get(path) is None and (prefetched or mirror.has_facts(path))
+        is_evicted = mirror.cached.get(path) is None and (prefetched or mirror.has_facts(path))
         rows = [] if is_evicted else [_find_cached(call, path)]
     elif package is not None:
-        rows = [row for row in mirror.copies.all() if _belongs_to_package(row, package)]
+        rows = [
+            row
+            async for batch in mirror.cached.batches()
+            for row in batch
+            if _belongs_to_package(row, package)
+        ]
         prefetched = await mirror.prefetched.paths(package)
         if not rows and not prefetched:
             raise NotFound(f"{package} has no cached files")
@@ -167,7 +172,7 @@ async def evict(
             mirror.evict(rows)
         else:
             mirror.evict_for_quota(rows)
-        await mirror.copies.flush()
+        await mirror.flush()
         await mirror.prefetched.unmark(prefetched)
     return value
 
@@ -223,15 +228,16 @@ def statistics(mirror: Mirror) -> dict[str, object]:
     """Summarize the cache contents and the mirror's counters."""
     counts: Counter[str] = Counter()
     sizes: Counter[str] = Counter()
-    for row in mirror.copies.all():
-        kind = row.path.partition("/")[0]
-        counts[kind] += 1
-        sizes[kind] += row.size
+    async for batch in mirror.cached.batches():
+        for row in batch:
+            kind = row.path.partition("/")[0]
+            counts[kind] += 1
+            sizes[kind] += row.size
     circuit = mirror.upstream.circuit
     return {
         "kept": {kind: {"files": counts[kind], "bytes": sizes[kind]} for kind in sorted(counts)},
         "quota": mirror.quota,
-        "removed_upstream": len(mirror.copies.removed),
+        "removed_upstream": mirror.cached.removed_count,
         "answers": dict(mirror.mirrored.answers),
         "refused": dict(mirror.active_rules.refused),
         "upstream": {

@@ -27,7 +27,7 @@ async def export_advisories(call: Call) -> object:
     if mirror.is_public:
         # A record that omits the repository of a private package is stored as a public one.
         listed = await mirror.names.cached_names() or {}
-        names = {name for name in names if name in listed or mirror.copies.get(f"packages/{name}")}
+        names = {name for name in names if name in listed or mirror.cached.entry(name)}
         names -= mirror.names.withheld_among(names)
     records = await time_slices.gather(advisory_export.to_osv(row, upstream, names) for row in rows)
     return {"advisories": [each for each in records if each is not None]}

@@ -70,7 +70,7 @@ async def refresh(call: Call, *, path: str) -> object:
     """
     mirror = require_mirror(call)
     entry = resource_path.parse(path) if path.startswith("packages/") else None
-    if mirror.copies.get(path) is None and not (entry and mirror.copies.tarballs(entry.name)):
+    if mirror.cached.get(path) is None and not (entry and mirror.cached.tarballs(entry.name)):
         return asdict(FileResult(path, "obsolete", "it is no longer cached"))
     return asdict(await cache_export.refresh(mirror, path))
 

@@ -83,12 +83,12 @@ def _withholds(before: Claims, after: Claims) -> bool:
 
 
 def _if_withheld(hub: Hub, before: Claims, after: Claims) -> list[str]:
-    is_cached = hub.mirror is not None and hub.mirror.copies.get(ENTRIES + before.name) is not None
+    is_cached = hub.mirror is not None and hub.mirror.cached.get(ENTRIES + before.name) is not None
     return [before.name] if is_cached and _withholds(before, after) else []
 
 
 async def _cached_names(hub: Hub) -> list[str]:
     if hub.mirror is None:
         return []
-    batches = hub.mirror.copies.batches(ENTRIES)
+    batches = hub.mirror.cached.batches(ENTRIES)
     return [row.path.removeprefix(ENTRIES) async for rows in batches for row in rows]

@@ -50,9 +50,9 @@ async def find(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
 
 
 def _newest_cached(mirror: Mirror, name: str, versions: list[str]) -> str | None:
-    with mirror.copies.store.view() as view:
-        paths = {row.path for row in mirror.copies.scan(view, prefix=f"docs/{name}-")}
-    return next((each for each in versions if f"docs/{name}-{each}.tar.gz" in paths), None)
+    return next(
+        (each for each in versions if mirror.cached.get(f"docs/{name}-{each}.tar.gz")), None
+    )
 
 
 async def _archive(mirror: Mirror, name: str, version: str) -> bytes | None:

@@ -72,7 +72,7 @@ async def cache_tarball(call: Call, release: Release) -> bytes:
     """
     mirror = call.hub.mirror
     path = f"tarballs/{release.package}-{release.version}.tar"
-    if mirror is None or (mirror.copies.get(path) is None and call.actor.anonymous):
+    if mirror is None or (mirror.cached.get(path) is None and call.actor.anonymous):
         raise NotFound("The files of this release are not cached yet. Sign in to fetch them.")
     return (await mirror.tarball(release.package, release.version)).row.checksum
 

@@ -65,7 +65,7 @@ async def totals_by_package(hub: Hub) -> dict[str, CachedPackage]:
     found: dict[str, CachedPackage] = {}
     if hub.mirror is None:
         return found
-    async for rows in hub.mirror.copies.batches():
+    async for rows in hub.mirror.cached.batches():
         for row in rows:
             name = package_of(row.path)
             found.setdefault(name, CachedPackage(name)).add(row)
@@ -126,7 +126,7 @@ async def show(call: Call) -> StreamResponse:
         name=name,
         versions=[_version(call, mirror, rows, name, each) for each in _versions(rows, name)],
         others=[
-            (row, mirror.copies.last_used(row), mirror.mirrored.checked_at(row))
+            (row, mirror.cached.last_used(row), mirror.mirrored.checked_at(row))
             for path, row in sorted(rows.items())
             if not path.startswith(("tarballs/", "docs/"))
         ],
@@ -172,7 +172,7 @@ def _version(
         "tarball": tarball,
         "docs": docs,
         "fetched": max(row.fetched_at for row in there),
-        "used": max(mirror.copies.last_used(row) for row in there),
+        "used": max(mirror.cached.last_used(row) for row in there),
     }
 
 
@@ -246,7 +246,7 @@ def eviction_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
             batch = names[start : start + EVICTION_BATCH_SIZE]
             rows = _rows(hub, set(batch))
             mirror.evict(rows)
-            await mirror.copies.flush()
+            await mirror.flush()
             await mirror.prefetched.unmark(
                 [path for name in batch for path in await mirror.prefetched.paths(name)]
             )
@@ -279,7 +279,7 @@ def refresh_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
 
 async def _refresh_package(hub: Hub, mirror: Mirror, name: str) -> bool:
     """Revalidate a package and return whether its registry entry changed. Raises HubError."""
-    before = mirror.copies.get(f"packages/{name}")
+    before = mirror.cached.entry(name)
     copy, _ = await mirror.package(name, newer_than=hub.now())
     if copy.failed:
         raise HubError("the upstream request failed; the cached copy was retained")
@@ -300,7 +300,7 @@ async def evict_version(call: Call) -> StreamResponse:
     paths = {f"tarballs/{name}-{version}.tar", f"docs/{name}-{version}.tar.gz"}
     rows = [row for row in _rows(call.hub, {name}) if row.path in paths]
     mirror.evict(rows)
-    await mirror.copies.flush()
+    await mirror.flush()
     await mirror.prefetched.unmark(paths)
     about = {"about": f"{name} {version}"}
     await call.hub.store.transact(audit.record, call.origin, "mirror.evict", about, call.now)

@@ -67,7 +67,7 @@ async def show(call: Call) -> StreamResponse:
         working=len(working),
         clashes=clashes,
         unattended=await missing_administrators.find(hub.store),
-        removed=len(hub.mirror.copies.removed) if hub.mirror else 0,
+        removed=hub.mirror.cached.removed_count if hub.mirror else 0,
         cluster=cluster_members.state(
             hub.node, hub.state.current, hub.storage.behind, insider=True
         ),

@@ -36,8 +36,7 @@ async def load(hub: Hub, names: Iterable[str]) -> dict[str, str]:
     rows = {
         name: row
         for name in names
-        if name in fetched
-        and (row := hub.mirror.copies.get(f"tarballs/{name}-{fetched[name]}.tar")) is not None
+        if name in fetched and (row := hub.mirror.cached.tarball(name, fetched[name])) is not None
     }
     known = _known.setdefault(hub.store, LRUCache(CACHE_SIZE))
     missing = [row for row in rows.values() if row.checksum not in known]
