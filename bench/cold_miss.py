@@ -31,7 +31,7 @@ from bench import bare_proxy, installs, mock_upstream, nginx, nodes, tables
 from bench.installs import Project
 from bench.mock_upstream import VERSION
 from hexhub.formats import signing_key
-from hexhub.mirror.list_poller import POLL_EVERY_S
+from hexhub.mirror.registry.list_poller import POLL_EVERY_S
 
 CONNECTIONS = 32
 TARGETS = {1: 3.0, 3: 8.0}

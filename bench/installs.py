@@ -31,7 +31,7 @@ from bench import bare_proxy, mock_upstream, nodes, tables
 from bench.mock_upstream import VERSION, MockUpstream
 from bench.nodes import BenchNode
 from hexhub.formats import signing_key
-from hexhub.mirror.upstream import UpstreamSettings
+from hexhub.mirror.client.upstream import UpstreamSettings
 from tests.end_to_end import balancers
 
 Project = Sequence[str]

@@ -31,7 +31,7 @@ from bench import nginx, nodes, tables, wrk
 from bench.http import incompressible
 from bench.nodes import BenchNode
 from hexhub.formats import registry as wire, registry_chunks
-from hexhub.mirror import verification
+from hexhub.mirror.signatures import verification
 from hexhub.repositories import signing
 from tests.support import packages
 

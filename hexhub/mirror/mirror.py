@@ -24,27 +24,27 @@ from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats import registry as wire, resource_path
-from hexhub.mirror import builds, installs
-from hexhub.mirror.cache_import import CacheImport
-from hexhub.mirror.cache_index import CacheIndex
-from hexhub.mirror.fact_store import FactStore
-from hexhub.mirror.fetch_coordinator import FetchRequest, ValidatedFile
-from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
-from hexhub.mirror.inventory import Inventory
-from hexhub.mirror.list_entries import ListEntries
-from hexhub.mirror.list_poller import ListPoller
-from hexhub.mirror.offline import OfflineRegistry
-from hexhub.mirror.package_refresher import PackageRefresher
-from hexhub.mirror.prefetched_files import PrefetchedFiles
-from hexhub.mirror.private_names import PrivateNames
-from hexhub.mirror.release_status import ReleaseStatuses
-from hexhub.mirror.search import UpstreamSearch
-from hexhub.mirror.tarball_downloads import TarballDownloads
-from hexhub.mirror.upstream import Upstream
-from hexhub.mirror.upstream_licenses import UpstreamLicenses
-from hexhub.mirror.validation_times import ValidationTimes
-from hexhub.mirror.verdicts import UpstreamVerdicts
-from hexhub.mirror.verified_files import VerifiedFiles
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
+from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.cache.inventory import Inventory
+from hexhub.mirror.cache.validation_times import ValidationTimes
+from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.registry.fact_store import FactStore
+from hexhub.mirror.registry.list_poller import ListPoller
+from hexhub.mirror.registry.package_refresher import PackageRefresher
+from hexhub.mirror.registry.private_names import PrivateNames
+from hexhub.mirror.registry.verified_files import VerifiedFiles
+from hexhub.mirror.releases.offline import OfflineRegistry
+from hexhub.mirror.releases.release_status import ReleaseStatuses
+from hexhub.mirror.releases.search import UpstreamSearch
+from hexhub.mirror.releases.tarball_downloads import TarballDownloads
+from hexhub.mirror.releases.upstream_licenses import UpstreamLicenses
+from hexhub.mirror.releases.verdicts import UpstreamVerdicts
+from hexhub.mirror.signatures.list_entries import ListEntries
+from hexhub.mirror.toolchains import builds, installs
+from hexhub.mirror.transfers.cache_import import CacheImport
+from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import open_referenced
 from hexhub.storage.damage import Damaged

@@ -19,10 +19,10 @@ from hexhub.domain.core import encryption
 from hexhub.domain.operations import cached_files, upstreams
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import signing_key
-from hexhub.mirror import repository_check
+from hexhub.mirror.client.upstream import Upstream, UpstreamSettings
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.operations import repository_check
 from hexhub.mirror.settings_override import SettingsOverride
-from hexhub.mirror.upstream import Upstream, UpstreamSettings
 from hexhub.outbound import http_client
 from hexhub.schema import PUBLIC, NamedUpstream
 from hexhub.task_runner import Task, TaskRunner

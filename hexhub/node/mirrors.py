@@ -17,13 +17,13 @@ from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.change_counters import UPSTREAM_LISTS
 from hexhub.derived.invalidation import TopicCounters
-from hexhub.mirror import verification
-from hexhub.mirror.fetch_coordinator import FetchCoordinator
+from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
+from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride
+from hexhub.mirror.signatures import verification
 from hexhub.mirror.sources.sources import Sources
-from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage
 from hexhub.storage.memory import SmallBlobs

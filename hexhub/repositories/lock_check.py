@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from cluster import Store, View
     from hexhub.mirror.mirror import Mirror
     from hexhub.mirror.named_upstreams import NamedUpstreams
-    from hexhub.mirror.release_status import ReleaseStatus
+    from hexhub.mirror.releases.release_status import ReleaseStatus
 
 CONCURRENCY = 16
 UPGRADES_CACHED_MAX = 32

@@ -12,7 +12,7 @@ from hexhub.domain.catalog import packages
 from hexhub.domain.rules.known_package import State
 from hexhub.errors import HubError
 from hexhub.formats.lockfile import LockedRelease
-from hexhub.mirror.release_status import REFRESH_AFTER
+from hexhub.mirror.releases.release_status import REFRESH_AFTER
 from hexhub.schema import PUBLIC, Package
 
 if TYPE_CHECKING:

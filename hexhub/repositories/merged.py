@@ -17,10 +17,10 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.release_rules import Blocked
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
-from hexhub.mirror import offline
-from hexhub.mirror.file_cache import CacheResult
-from hexhub.mirror.list_entries import ListEntries
+from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.releases import offline
+from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.blocked_releases import (
     DEPENDENCY_NOT_CACHED,

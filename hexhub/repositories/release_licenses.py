@@ -12,7 +12,7 @@ from cachetools import LRUCache
 
 from hexhub.errors import HubError
 from hexhub.formats.version import is_stable
-from hexhub.mirror.upstream_licenses import licenses_in_tarball
+from hexhub.mirror.releases.upstream_licenses import licenses_in_tarball
 
 if TYPE_CHECKING:
     from hexhub.formats.registry_values import RegistryPackage

@@ -17,10 +17,10 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
-from hexhub.mirror import builds
-from hexhub.mirror.file_cache import CacheResult
-from hexhub.mirror.list_poller import CURRENT_FOR
+from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.registry.list_poller import CURRENT_FOR
+from hexhub.mirror.toolchains import builds
 from hexhub.repositories import SignedResource
 from hexhub.schema import PUBLIC
 from hexhub.storage.backends import layers_of

@@ -20,7 +20,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.operations import cached_files
 from hexhub.errors import HubError, Malformed
 from hexhub.formats import envelope, registry_chunks
-from hexhub.mirror.verification import PAYLOAD_SIZE_MAX, RESOURCE_SIZE_MAX
+from hexhub.mirror.signatures.verification import PAYLOAD_SIZE_MAX, RESOURCE_SIZE_MAX
 from hexhub.schema import PUBLIC, CachedFile, NamedUpstream
 from hexhub.storage import Storage
 from hexhub.storage.backends import layers_of

@@ -220,7 +220,7 @@ def check_upstream(config: Config) -> Iterator[Finding]:
         yield Finding("upstream", "ok", "not checked: OFFLINE=true")
         return
     if config.upstream_key_unknown:
-        from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN
+        from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN
 
         yield Finding("upstream", "bad", f"{config.upstream_url}: {KEY_UNKNOWN}", KEY_COMMAND)
     from aiohttp import ClientError, ClientSSLError  # deferred for startup time

@@ -106,7 +106,7 @@ def config_check(options: Options, as_json: bool) -> None:
             advice = "set it to a file with CA certificates (PEM)"
             raise Failed(f"HEXHUB_UPSTREAM_CA_FILE cannot be loaded ({error}): {advice}") from None
     if settings.upstream_enabled and not settings.offline and settings.upstream_key_unknown:
-        from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN
+        from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN
 
         click.echo(f"warning: UPSTREAM_URL: {KEY_UNKNOWN}. Run `{KEY_COMMAND}`.", err=True)
     for finding in check_files_and_variables(options.local):

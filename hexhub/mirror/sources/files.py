@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, TooLarge, Unreachable
 from hexhub.formats.outbound_url import OutboundUrl
-from hexhub.mirror.cache_index import USE_EVERY
+from hexhub.mirror.cache.cache_index import USE_EVERY
+from hexhub.mirror.client.upstream import PIECE
 from hexhub.mirror.sources import downloads
 from hexhub.mirror.sources.origin import SIZE_MAX, Origins, slots_per_host
-from hexhub.mirror.upstream import PIECE
 from hexhub.schema import SourceFile
 from hexhub.storage import open_referenced
 from hexhub.storage.damage import Damaged

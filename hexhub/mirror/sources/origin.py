@@ -17,9 +17,9 @@ from hexhub.clock import Clock
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, Malformed, NotFound, Unreachable
 from hexhub.formats import outbound_url
-from hexhub.mirror import retries
-from hexhub.mirror.circuit import Circuit
-from hexhub.mirror.retries import Retryable
+from hexhub.mirror.client import retries
+from hexhub.mirror.client.circuit import Circuit
+from hexhub.mirror.client.retries import Retryable
 from hexhub.outbound import http_client
 from hexhub.task_runner import describe
 

@@ -11,13 +11,13 @@ from hexhub.errors import HubError, Malformed, NotFound
 from hexhub.formats import build_downloads, git_names, outbound_url
 from hexhub.formats.build_downloads import DownloadPlan, Nif
 from hexhub.formats.outbound_url import OutboundUrl
-from hexhub.mirror.file_result import FileResult
 from hexhub.mirror.sources import git_scan
 from hexhub.mirror.sources.downloads import StillFetching
 from hexhub.mirror.sources.git_program import GitFailed
 from hexhub.mirror.sources.origin import Refused
 from hexhub.mirror.sources.repositories import COMMIT
 from hexhub.mirror.sources.sources import Sources
+from hexhub.mirror.transfers.file_result import FileResult
 
 EXTERNAL = "external"
 """The status of a download that the build would still request from another host."""

@@ -16,10 +16,10 @@ from hexhub.formats.version import Version
 from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.mirror import cache_export, prefetch
-from hexhub.mirror.file_result import FileResult
-from hexhub.mirror.upstream import Fetched
-from hexhub.mirror.verification import RolledBack
+from hexhub.mirror.client.upstream import Fetched
+from hexhub.mirror.operations import cache_export, prefetch
+from hexhub.mirror.signatures.verification import RolledBack
+from hexhub.mirror.transfers.file_result import FileResult
 from hexhub.schema import ReleaseFacts, UpstreamRemoval
 from hexhub.sites.operator.mirror import FILE_RESULT, UPSTREAM, require_mirror
 from hexhub.sites.operator.paging import table_response

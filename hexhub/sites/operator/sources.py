@@ -15,10 +15,10 @@ from hexhub.formats.outbound_url import OutboundUrl
 from hexhub.http import blobs, bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.mirror.file_result import FileResult
 from hexhub.mirror.sources import git_program, prefetch
 from hexhub.mirror.sources.origin import SIZE_MAX
 from hexhub.mirror.sources.repositories import Snapshot
+from hexhub.mirror.transfers.file_result import FileResult
 from hexhub.schema import AllowedSource
 from hexhub.sites.operator.mirror import FILE_RESULT
 from hexhub.sites.operator.mirror_transfer import parse_time

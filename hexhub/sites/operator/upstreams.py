@@ -8,7 +8,7 @@ from hexhub.errors import Invalid
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.mirror.repository_check import Outcome
+from hexhub.mirror.operations.repository_check import Outcome
 from hexhub.schema import NamedUpstream
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hexhub.errors import NotFound, Unreachable
 from hexhub.formats.version import Version
 from hexhub.http.call import Call
-from hexhub.mirror import upstream_rows
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.releases import upstream_rows
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.shared.docs_urls import DocsTarget
 

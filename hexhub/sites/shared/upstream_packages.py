@@ -14,8 +14,8 @@ from hexhub.errors import HubError, NotFound, RemovedUpstream
 from hexhub.formats import registry as wire, resource_path
 from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
-from hexhub.mirror import upstream_rows
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.releases import upstream_rows
 from hexhub.repositories.hosted import OFF_LOOP_RELEASES
 from hexhub.schema import PUBLIC, Package, PackageMeta, Release
 from hexhub.storage import open_referenced

@@ -12,10 +12,11 @@ from hexhub.domain.operations.upstreams import Edit
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats import signing_key
 from hexhub.hub import Hub
-from hexhub.mirror import repository_check, verification
+from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.named_upstreams import OpenUpstream
-from hexhub.mirror.repository_check import Outcome
-from hexhub.mirror.upstream import Upstream
+from hexhub.mirror.operations import repository_check
+from hexhub.mirror.operations.repository_check import Outcome
+from hexhub.mirror.signatures import verification
 from hexhub.schema import NamedUpstream
 from hexhub.sites.shared.webhooks import WebhookCipher
 

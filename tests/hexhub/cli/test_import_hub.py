@@ -17,7 +17,7 @@ import pytest_asyncio
 from cluster import Transaction
 from hexhub.cli.imports import source_client
 from hexhub.formats import signing_key
-from hexhub.mirror import verification
+from hexhub.mirror.signatures import verification
 from hexhub.schema import Mail, Owner, Release
 from tests.hexhub import faults, hubs
 from tests.hexhub.cli.commands import Node, Output, operated

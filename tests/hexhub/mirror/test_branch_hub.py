@@ -7,7 +7,7 @@ import pytest
 from aiohttp.web import Response
 
 from hexhub.formats.registry_values import Severity
-from hexhub.mirror.circuit import FAILURES_MAX
+from hexhub.mirror.client.circuit import FAILURES_MAX
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world
 from tests.hexhub.mirror.test_release_states import MANUAL
 from tests.support.hex_upstream import LISTS

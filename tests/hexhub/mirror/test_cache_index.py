@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from hexhub.domain.operations import cached_files
-from hexhub.mirror.cache_index import CacheIndex
+from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.schema import CachedFile
 from tests.hexhub.hubs import TestHub
 

@@ -8,7 +8,7 @@ import pytest
 
 from hexhub.errors import Unreachable
 from hexhub.limits.retry_after import NO_AUTO_RETRY_S, RETRY_WINDOW
-from hexhub.mirror.circuit import (
+from hexhub.mirror.client.circuit import (
     FAILURES_MAX,
     HOLD_MAX,
     OPEN_MAX,

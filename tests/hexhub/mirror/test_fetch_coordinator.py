@@ -15,8 +15,13 @@ import pytest
 
 from cluster import Member
 from hexhub.errors import HubError, NotFound, Unreachable
-from hexhub.mirror import peer_channel
-from hexhub.mirror.fetch_coordinator import ACTIVE_S, FetchCoordinator, FetchRequest, ValidatedFile
+from hexhub.mirror.cache import peer_channel
+from hexhub.mirror.cache.fetch_coordinator import (
+    ACTIVE_S,
+    FetchCoordinator,
+    FetchRequest,
+    ValidatedFile,
+)
 from hexhub.schema import CachedFile
 from hexhub.timings import Timings
 from tests.support.clock import ManualClock

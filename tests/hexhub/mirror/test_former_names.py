@@ -11,7 +11,7 @@ from hexhub.domain.lifecycle import organization_removal, package_moves, removal
 from hexhub.domain.rules import upstream_names
 from hexhub.domain.rules.upstream_names import Conflict
 from hexhub.formats import registry as wire
-from hexhub.mirror.private_names import PrivateNames
+from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.schema import FormerName, PublishingRules
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair

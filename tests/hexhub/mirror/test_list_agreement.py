@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from hexhub.formats import registry as wire, registry_chunks
-from hexhub.mirror.list_agreement import compare
-from hexhub.mirror.list_entries import ListEntries
-from hexhub.mirror.signed_lists import ListedPackage
+from hexhub.mirror.signatures.list_agreement import compare
+from hexhub.mirror.signatures.list_entries import ListEntries
+from hexhub.mirror.signatures.signed_lists import ListedPackage
 
 PUBLISHED = datetime(2026, 1, 1, tzinfo=UTC)
 HOUR, LATER = timedelta(hours=1), PUBLISHED + timedelta(days=9)

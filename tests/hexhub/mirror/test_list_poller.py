@@ -9,9 +9,9 @@ import pytest
 
 from hexhub.errors import Unavailable
 from hexhub.formats import registry as wire, signing_key
-from hexhub.mirror.fetch_coordinator import ValidatedFile
+from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.mirror import Mirror
-from hexhub.mirror.release_status import ReleaseStatuses
+from hexhub.mirror.releases.release_status import ReleaseStatuses
 from tests.hexhub import hubs
 from tests.hexhub.mirror.test_confusion import _reserve as reserve
 from tests.hexhub.mirrors import mirror_settings, mirroring

@@ -128,7 +128,7 @@ async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
         await keep(objects)
 
     monkeypatch.setattr(storage, "keep_many", slowly)
-    monkeypatch.setattr("hexhub.mirror.object_writer.PENDING_MAX", 2)
+    monkeypatch.setattr("hexhub.mirror.cache.object_writer.PENDING_MAX", 2)
     body = await pair.publish("pine", "1.0.0")
     await pair.publish("oak", "1.0.0")
     assert (await pair.get("/packages/pine")).status == 200

@@ -6,7 +6,7 @@ import pytest
 
 from hexhub.errors import StorageFull
 from hexhub.formats.checksum import sha256
-from hexhub.mirror.object_writer import BATCH_BYTES_MAX, PENDING_BYTES_MAX, ObjectWriter
+from hexhub.mirror.cache.object_writer import BATCH_BYTES_MAX, PENDING_BYTES_MAX, ObjectWriter
 from hexhub.storage.spool import Spool
 from hexhub.timings import Timings
 from tests.support.polling import eventually

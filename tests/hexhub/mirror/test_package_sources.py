@@ -13,7 +13,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import upstream_names
 from hexhub.formats import registry as wire, signing_key
-from hexhub.mirror import cache_export, prefetch
+from hexhub.mirror.operations import cache_export, prefetch
 from hexhub.sites.shared import name_changes
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from hexhub.formats.registry_values import RetirementReason, Severity
-from hexhub.mirror import prefetch
+from hexhub.mirror.operations import prefetch
 from hexhub.sites.shared import rule_verdicts
 from tests.hexhub.domain.catalog.test_advisories import put
 from tests.hexhub.formats.test_osv import advisory

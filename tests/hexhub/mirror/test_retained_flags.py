@@ -12,8 +12,10 @@ from hexhub.domain.rules import known_package, release_facts
 from hexhub.domain.rules.known_package import EntryEvidence, PackageRecords
 from hexhub.errors import Unavailable
 from hexhub.formats import registry as wire
-from hexhub.mirror import cache_export, cache_index, legacy_flags
-from hexhub.mirror.upstream import Fetched
+from hexhub.mirror.cache import cache_index
+from hexhub.mirror.client.upstream import Fetched
+from hexhub.mirror.operations import cache_export
+from hexhub.mirror.registry import legacy_flags
 from hexhub.schema import CachedFile, ReleaseFacts, ReleaseListing, RetainedFlags
 from tests.hexhub.domain.catalog.test_advisories import put
 from tests.hexhub.formats.test_osv import advisory

@@ -6,8 +6,8 @@ import pytest
 
 from hexhub.errors import BadUpstreamResponse
 from hexhub.formats import registry as wire
-from hexhub.mirror.list_entries import ListEntries
-from hexhub.mirror.signed_lists import ListedPackage, SignedLists
+from hexhub.mirror.signatures.list_entries import ListEntries
+from hexhub.mirror.signatures.signed_lists import ListedPackage, SignedLists
 
 AT = datetime(2026, 1, 1, tzinfo=UTC)
 

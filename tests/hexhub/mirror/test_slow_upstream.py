@@ -9,8 +9,8 @@ from datetime import timedelta
 import pytest
 
 from hexhub.domain.rules.known_package import State
-from hexhub.mirror import verification
-from hexhub.mirror.connection_slots import ConnectionSlots
+from hexhub.mirror.client.connection_slots import ConnectionSlots
+from hexhub.mirror.signatures import verification
 from hexhub.repositories import signing
 from tests.hexhub import hubs
 from tests.hexhub.mirror.test_upstream_removals import Staff
@@ -37,7 +37,7 @@ async def test_cached_files_are_served_without_waiting_while_the_upstream_is_slo
     await asyncio.gather(*(pair.get(f"/packages/{name}") for name in NAMES[:3]))
     await eventually(lambda: mirror.upstream.is_slow("repo"))
     with monkeypatch.context() as patch:
-        patch.setattr("hexhub.mirror.file_cache._wait_for", None)
+        patch.setattr("hexhub.mirror.cache.file_cache._wait_for", None)
         response = await pair.get("/packages/p3")
     assert (response.status, response.headers["X-Cache"]) == (200, "STALE")
     await eventually(lambda: pair.between.requests["/packages/p3"] == 2)

@@ -14,7 +14,7 @@ from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules.known_package import State
 from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.formats import registry as wire
-from hexhub.mirror.fetch_coordinator import FetchCoordinator
+from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import CachedFile, CachedFileUse
 from hexhub.sites.shared import upstreams

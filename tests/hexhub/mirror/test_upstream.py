@@ -18,8 +18,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from hexhub.clock import Clock, utc_now
 from hexhub.errors import BadUpstreamResponse, NotFound, Unreachable
-from hexhub.mirror.circuit import FAILURES_MAX
-from hexhub.mirror.upstream import Fetched, Upstream, UpstreamSettings
+from hexhub.mirror.client.circuit import FAILURES_MAX
+from hexhub.mirror.client.upstream import Fetched, Upstream, UpstreamSettings
 from hexhub.storage.spool import Spool
 from tests.support.clock import ManualClock
 
@@ -237,7 +237,7 @@ async def test_failures_are_tried_again_after_times_that_double_and_differ(
         for number in range(8):
             pauses.append([])
             async with asking(url, tmp_path / str(number), retry_attempts=4) as upstream:
-                monkeypatch.setattr("hexhub.mirror.upstream.asyncio.sleep", sleep)
+                monkeypatch.setattr("hexhub.mirror.client.upstream.asyncio.sleep", sleep)
                 with pytest.raises(Unreachable):
                     await upstream.fetch("repo", "x", _bytes, size_max=10)
                 monkeypatch.undo()

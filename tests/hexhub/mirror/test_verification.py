@@ -12,7 +12,7 @@ from hypothesis import given, strategies as st
 
 from hexhub.errors import BadUpstreamResponse, CannotStart, Malformed
 from hexhub.formats import registry as wire, registry_chunks, signing_key
-from hexhub.mirror import verification
+from hexhub.mirror.signatures import verification
 
 NOW = datetime(2026, 5, 1, tzinfo=UTC)
 GOLDEN = Path(__file__).parents[2] / "golden"

@@ -8,8 +8,8 @@ from datetime import timedelta
 import pytest
 
 from hexhub.errors import Unavailable
-from hexhub.mirror.fetch_coordinator import FetchRequest, ValidatedFile
-from hexhub.mirror.upstream import Fetched
+from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
+from hexhub.mirror.client.upstream import Fetched
 from hexhub.storage import s3, s3_client
 from hexhub.tasks import storage_integrity
 from hexhub.timings import Timings

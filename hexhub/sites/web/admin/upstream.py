@@ -12,8 +12,8 @@ from hexhub.formats import signing_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.mirror import upstream_check
-from hexhub.mirror.upstream import KEY_COMMAND, Site
+from hexhub.mirror.client.upstream import KEY_COMMAND, Site
+from hexhub.mirror.operations import upstream_check
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.form_pipelines import form_text

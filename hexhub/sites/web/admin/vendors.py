@@ -10,7 +10,7 @@ from hexhub.domain.operations.upstreams import fingerprint
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.mirror.repository_check import Outcome
+from hexhub.mirror.operations.repository_check import Outcome
 from hexhub.sites.shared import upstreams
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, pages

@@ -6,7 +6,7 @@ import pytest
 
 from hexhub.errors import Unreachable
 from hexhub.formats import outbound_url
-from hexhub.mirror.circuit import FAILURES_MAX
+from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.sources import files, git_relay
 from tests.hexhub.mirror.sources.world import with_source
 from tests.support.origins import Origin

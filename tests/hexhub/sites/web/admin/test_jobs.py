@@ -18,7 +18,7 @@ from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, StorageFull
-from hexhub.mirror import verification
+from hexhub.mirror.signatures import verification
 from hexhub.schema import AuditRecord, CachedFile, Job, User
 from hexhub.tasks.jobs import Progress
 from tests.hexhub import hubs, mirrors

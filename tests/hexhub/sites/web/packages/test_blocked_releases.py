@@ -16,7 +16,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import evaluation, release_rules, upstream_names
 from hexhub.formats import osv
-from hexhub.mirror import upstream_rows
+from hexhub.mirror.releases import upstream_rows
 from hexhub.sites.web.packages import cached_packages
 from tests.hexhub.browser import Browser
 from tests.hexhub.formats.test_osv import advisory

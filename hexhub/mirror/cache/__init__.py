@@ -1,0 +1,1 @@
+"""Stores, indexes and revalidates files, and shares their downloads between members."""

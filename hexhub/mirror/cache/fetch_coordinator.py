@@ -1,0 +1,251 @@
+"""Deduplicates upstream requests across the cluster: one member fetches each package.
+
+Rendezvous hashing over the reachable voters selects that member, so no consensus is needed. This
+is only an optimization: if the member does not respond, the others fetch the file themselves.
+
+A reply includes a small file's content, which the requester checks against the row's checksum and
+stores. Rows are replicated, and the remaining members copy the content.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import math
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from contextvars import ContextVar
+from datetime import datetime
+from functools import partial
+from typing import TYPE_CHECKING, TypeAlias
+
+import msgspec
+import structlog
+
+from cluster import ClusterError, Member
+from hexhub.clock import Clock
+from hexhub.errors import HubError, NotFound
+from hexhub.mirror.cache import peer_channel
+from hexhub.mirror.cache.peer_channel import Channel
+from hexhub.schema import PUBLIC, CachedFile, UpstreamRemoval
+from hexhub.storage.stream_pool import StreamPool
+from hexhub.telemetry import tracing
+
+if TYPE_CHECKING:
+    from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
+
+SERVICE = "mirror"
+ACTIVE_S = peer_channel.ACTIVE_S
+"""A member that replied within this time is only busy, and repeated requests would add load."""
+OLD_MEMBER_S = 60.0
+"""How long a member is assumed not to support channels, which an upgrade changes."""
+SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
+"""Prefixes of coordinated paths. Each member fetches other paths directly."""
+
+SERVING_PEER: ContextVar[bool] = ContextVar("asked_by_peer", default=False)
+"""True while serving a peer's request, which must not be forwarded again."""
+
+
+class FetchRequest(msgspec.Struct, frozen=True):
+    path: str
+    newer_than: datetime | None
+    carried: dict[str, str] = {}
+    """Trace context of the client request."""
+    wants_body: bool = False
+    stores_body: bool = False
+    """The caller stores a body that it receives, so the reply need not wait for the write."""
+
+
+class ValidatedFile(msgspec.Struct, frozen=True):
+    """A file that the responding member verified, and when it was last validated upstream."""
+
+    row: CachedFile
+    checked_at: datetime
+    body: bytes | None = None
+    """The content of a small file, which saves the caller a request for the object."""
+    removals: tuple[UpstreamRemoval, ...] = ()
+    """The removals that a registry entry revealed, if they are not replicated yet."""
+
+
+class FetchReply(msgspec.Struct, frozen=True):
+    """If neither field is set, the fetch failed and the caller must fetch the file directly."""
+
+    vouched: ValidatedFile | None = None
+    missing: bool = False
+
+
+Get: TypeAlias = Callable[[FetchRequest], Awaitable[ValidatedFile]]
+"""Fetches a file from the upstream on this node."""
+
+_ask = msgspec.msgpack.Decoder(FetchRequest)
+_answer = msgspec.msgpack.Decoder(FetchReply)
+_encode = msgspec.msgpack.Encoder().encode
+_FAILED = _encode(FetchReply())
+
+
+class FetchCoordinator:
+    def __init__(
+        self,
+        streams: Streams,
+        me: str,
+        members: Callable[[], Sequence[Member]],
+        get: Get,
+        clock: Clock,
+        upstream: str = PUBLIC,
+    ) -> None:
+        self._streams = streams
+        self._me = me
+        self._members = members
+        self._get = get
+        self._clock = clock
+        self._service = SERVICE if upstream == PUBLIC else f"{SERVICE}/{upstream}"
+        self._pool = StreamPool(streams, self._service)
+        self._channels: dict[str, Channel] = {}
+        self._old_until: dict[str, float] = {}
+        self._replied_at: dict[str, float] = {}
+        self._closed = False
+        streams.serve(self._service, self._serve)
+
+    async def fetch(
+        self, path: str, newer_than: datetime | None, *, stores_body: bool = False
+    ) -> ValidatedFile | None:
+        """Fetch through the responsible member; None means fetch directly. Raises NotFound."""
+        members = self._candidates(path)
+        if (member := self._select(members, path)) is None:
+            return None
+        # A replica needs the object in its disk cache, and a revalidation rarely finds a new one.
+        is_voter = any(each.name == self._me and not each.replica for each in members)
+        wants_body = is_voter and newer_than is None
+        carried = tracing.context_headers()
+        request = FetchRequest(path, newer_than, carried, wants_body, wants_body and stores_body)
+        try:
+            async with asyncio.timeout(self._clock.timings.peer_fetch_s):
+                answer = _answer.decode(await self._send(member, _encode(request)))
+        except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
+            return None
+        if answer.missing:
+            raise NotFound
+        return answer.vouched
+
+    async def _send(self, member: str, request: bytes) -> bytes:
+        if self._clock.monotonic() >= self._old_until.get(member, -math.inf):
+            try:
+                return await self._send_on_channel(member, request)
+            except peer_channel.Unsupported:
+                self._old_until[member] = self._clock.monotonic() + OLD_MEMBER_S
+        return await self._send_on_stream(member, request)
+
+    async def _send_on_channel(self, member: str, request: bytes) -> bytes:
+        channel = self._channel(member)
+        if channel.is_established:  # it may have outlived the member's process or host
+            with suppress(ConnectionError):
+                return await channel.request(request)
+            if not self._is_reachable(member):
+                raise ConnectionResetError
+            channel = self._channel(member)
+        return await channel.request(request)
+
+    def _channel(self, member: str) -> Channel:
+        if self._closed:
+            raise ConnectionAbortedError
+        channel = self._channels.get(member)
+        if channel is None or not channel.is_open:
+            is_reachable = partial(self._is_reachable, member)
+            channel = Channel(self._streams, member, self._service, self._clock, is_reachable)
+            self._channels[member] = channel
+        return channel
+
+    def _is_reachable(self, member: str) -> bool:
+        return any(each.name == member and each.reachable for each in self._members())
+
+    async def _send_on_stream(self, member: str, request: bytes) -> bytes:
+        """Members before 0.5.0 serve one request at a time on each stream."""
+
+        async def exchange(reader: FrameReader, writer: FrameWriter) -> bytes:
+            await writer.write(request)
+            if (frame := await reader.read()) is None:
+                raise ConnectionResetError  # 0.3.0 closes each stream after one reply
+            return frame
+
+        is_active = self._clock.monotonic() - self._replied_at.get(member, -math.inf) < ACTIVE_S
+        reused_wait_s = None if is_active else self._clock.timings.reused_stream_s
+        reply = await self._pool.run_exchange(member, exchange, reused_wait_s)
+        self._replied_at[member] = self._clock.monotonic()
+        return reply
+
+    def peer_for(self, path: str) -> str | None:
+        """The other member that fetches a path, the same one for all files of a package."""
+        return self._select(self._candidates(path), path)
+
+    def _candidates(self, path: str) -> Sequence[Member]:
+        return () if SERVING_PEER.get() or not path.startswith(SHARED) else self._members()
+
+    def _select(self, members: Sequence[Member], path: str) -> str | None:
+        subject = path.rpartition("/")[2].partition("-")[0] if "/" in path else path
+        member = _highest_ranked(members, subject)
+        return None if member == self._me else member
+
+    def is_refresher(self) -> bool:
+        """Whether this member refreshes changed packages. Older programs have no such task."""
+        members = self._members()
+        schema = next((each.schema for each in members if each.name == self._me), 0)
+        capable = [each for each in members if each.schema >= schema]
+        return _highest_ranked(capable, "versions") == self._me
+
+    async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
+        SERVING_PEER.set(True)
+        respond = partial(self._respond, peer.name)
+
+        def is_allowed() -> bool:
+            """A stream can outlive this mirror or the peer's membership."""
+            return not self._closed and any(each.name == peer.name for each in self._members())
+
+        while (frame := await reader.read()) is not None and is_allowed():
+            if frame == peer_channel.PING:
+                await peer_channel.serve(reader, writer, respond, is_allowed)
+                return
+            await writer.write(await respond(frame))
+
+    async def _respond(self, peer: str, request: bytes) -> bytes:
+        try:
+            ask = _ask.decode(request)
+            with tracing.continue_trace(ask.carried, "file for a peer"):
+                if tracing.request_id():
+                    structlog.get_logger().info("fetching file for peer", peer=peer, path=ask.path)
+                reply = _encode(await self._answer(ask))
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            return _FAILED
+        except asyncio.CancelledError:
+            if (task := asyncio.current_task()) is not None and task.cancelling():
+                raise
+            return _FAILED  # only the fetch was canceled, because this mirror is closing
+        except Exception:  # the other requests on a channel must continue
+            structlog.get_logger().exception("failed to fetch a file for a peer", peer=peer)
+            return _FAILED
+        return reply if len(reply) <= peer_channel.MESSAGE_BYTES_MAX else _FAILED
+
+    async def _answer(self, ask: FetchRequest) -> FetchReply:
+        try:
+            found = await self._get(ask)
+        except NotFound:
+            return FetchReply(missing=True)
+        except (HubError, ClusterError, TimeoutError):
+            return FetchReply()
+        return FetchReply(found if ask.wants_body else msgspec.structs.replace(found, body=None))
+
+    async def close(self) -> None:
+        """Close the streams, and stop serving peers."""
+        self._closed = True
+        for channel in list(self._channels.values()):
+            await channel.close()
+        await self._pool.close()
+
+
+def _highest_ranked(members: Sequence[Member], subject: str) -> str | None:
+    """Select a reachable voter by rendezvous hashing."""
+
+    def rank(name: str) -> bytes:
+        return hashlib.sha256(f"{name} {subject}".encode()).digest()
+
+    names = [each.name for each in members if each.reachable and not each.replica]
+    return max(names, key=rank, default=None)

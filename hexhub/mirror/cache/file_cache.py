@@ -1,0 +1,687 @@
+"""Stale-while-revalidate cache of upstream files. Concurrent requests share one fetch.
+
+A fresh file is served immediately. A recently expired file is served immediately and revalidated in
+the background. An older file is revalidated first, but served stale if the upstream is slow or
+fails. A file that the signed lists confirm counts as fresh. A fetch continues when its clients
+disconnect.
+
+Waiting requests are bounded in number and time, and failures are cached for a few seconds.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Any, Literal, TypeAlias, TypeVar
+
+import structlog
+from cachetools import LRUCache
+
+from hexhub.clock import Clock
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
+from hexhub.formats.checksum import sha256
+from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.cache.object_writer import ObjectWriter
+from hexhub.mirror.cache.rejections import Rejections
+from hexhub.mirror.cache.validation_times import ValidationTimes
+from hexhub.mirror.client.upstream import SMALL, Fetched, Site, Upstream
+from hexhub.schema import CachedFile, RetainedFlags
+from hexhub.storage import Spooled, Storage, open_referenced
+from hexhub.storage.damage import Damaged
+from hexhub.storage.memory import SmallBlobs
+
+T = TypeVar("T")
+State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
+Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[RetainedFlags | None]]
+"""Verifies a fetched file, given the cached one. Raises BadUpstreamResponse.
+
+For a package, it returns the retained flags of the new row.
+"""
+Removed: TypeAlias = Callable[[CachedFile, NotFound], Awaitable[bool]]
+"""Confirms that the upstream removed a missing file and, if so, evicts related files."""
+
+COLD_WAIT_S = 12.0
+"""Client timeout on a cache miss. Shorter than Hex's own timeout."""
+FETCHES_MAX = 1000
+"""Limit on concurrent fetches. Further fetches are rejected; revalidations already at half of it."""
+PEER_MAX_AGE = timedelta(seconds=5)
+"""By default, a copy that the responsible member validated this recently is not revalidated."""
+PEER_LIST_WAIT_S = 8.0
+"""How long a member waits for a list on behalf of a peer. Shorter than the peer's own timeout."""
+FAILED_FOR = timedelta(seconds=5)
+"""How long a failure is cached."""
+REMEMBERED_MAX = 20_000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CachePolicy:
+    """How one kind of file is fetched and cached."""
+
+    site: Site
+    size_max: int
+    verify: Verify
+    fresh: timedelta | None = timedelta(seconds=60)
+    """Freshness lifetime; None if the file never expires."""
+    stale: timedelta = timedelta(seconds=60)
+    """Stale-while-revalidate window after the freshness lifetime."""
+    absent: timedelta = timedelta(seconds=30)
+    """How long a 404 is cached."""
+    accept: str | None = None
+    wait_s: float = COLD_WAIT_S
+    """Client timeout on a cache miss."""
+    removed: Removed | None = None
+    """If None, the file is still served after an upstream 404: lock files may refer to it."""
+    early: bool = False
+    """Whether small files are served from memory while they are being stored."""
+    is_list: bool = False
+    """Whether this is a signed list. Packages depend on it, so its revalidation is urgent."""
+    prepare: Callable[[str], Awaitable[object]] | None = None
+    """Runs before this node downloads a path, and not if another member provides the file."""
+
+
+@dataclass(frozen=True, slots=True)
+class CacheResult:
+    """A cached file for a response. `age` counts from when the upstream last confirmed it."""
+
+    row: CachedFile
+    state: State
+    age: timedelta
+    failed: bool = False
+    """Whether revalidation failed."""
+    fresh_for: timedelta | None = None
+    """How much longer a hit stays fresh; None if it never expires."""
+    listed: bool = False
+    """Whether the signed lists confirmed the file. It then stays fresh as long as they do."""
+    deadline: datetime | None = None
+    """When the verdict that allowed the response ends, even if the file is still fresh."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Fetch:
+    outcome: asyncio.Future[CachedFile]
+    began: float
+    peer_max_age: timedelta
+    """The age up to which it accepts the responsible member's copy."""
+
+
+class FileCache:
+    def __init__(
+        self,
+        upstream: Upstream,
+        copies: CacheIndex,
+        storage: Storage,
+        small: SmallBlobs,
+        clock: Clock,
+        validations: ValidationTimes,
+    ) -> None:
+        self._upstream = upstream
+        self._copies = copies
+        self._storage = storage
+        self._small = small
+        self.now = clock.now
+        self._timings = clock.timings
+        self._fetches: dict[str, _Fetch] = {}
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._confirming: dict[str, asyncio.Task[bool]] = {}
+        self.validations = validations
+        self._etags: LRUCache[str, tuple[bytes, str | None]] = LRUCache(REMEMBERED_MAX)
+        """Checksum and latest ETag of files whose ETag changed although their content did not."""
+        self._absent: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
+        self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
+        self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
+        """Paths whose next fetch must download and store the file again."""
+        self.rejections = Rejections(copies, clock.now)
+        self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
+        self.coordinator: FetchCoordinator | None = None
+        """Deduplicates fetches across cluster members."""
+        self.on_peer_file: Callable[[ValidatedFile], None] = lambda vouched: None
+        """Receives each file that another member provides."""
+        self.answers: Counter[str] = Counter()
+        """Responses by state."""
+
+    @property
+    def upstream_name(self) -> str:
+        """The name of the upstream whose files are cached."""
+        return self._upstream.name
+
+    @property
+    def under_way(self) -> int:
+        """Number of files being fetched or stored, including queued ones."""
+        return len(self._tasks)
+
+    async def get(
+        self,
+        path: str,
+        kind: CachePolicy,
+        *,
+        at: str | None = None,
+        newer_than: datetime | None = None,
+        patient: bool = False,
+        listed: ValidatedFile | None = None,
+    ) -> CacheResult:
+        """Return a file, fetching it if needed. `at` is its upstream path, if different.
+
+        A file last validated at or before `newer_than` is revalidated first. Otherwise, only a
+        `patient` caller waits for a revalidation while the upstream is slow. `listed` is a copy
+        that current lists confirm.
+        Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
+        """
+        copy = await self._get(path, kind, at or path, newer_than, patient=patient, listed=listed)
+        self.answers[copy.state] += 1
+        if copy.state != "miss" or kind.fresh is not None:  # the row has the time of a download
+            self._copies.record_use(path, self.now())
+        return copy
+
+    async def look_up(
+        self, path: str, kind: CachePolicy, newer_than: datetime | None = None
+    ) -> CacheResult:
+        """Like a patient `get`, for the hub's own purposes: it counts as no response and no use."""
+        return await self._get(path, kind, path, newer_than, patient=True)
+
+    async def refresh(
+        self,
+        path: str,
+        kind: CachePolicy,
+        max_age: timedelta = PEER_MAX_AGE,
+        wait_s: float = COLD_WAIT_S,
+    ) -> CacheResult:
+        """Revalidate a file for a background task, unless it was validated within `max_age`."""
+        row = self._copies.get(path)
+        if row is None or self._is_lost(row):
+            return await self.look_up(path, kind)
+        # A validation time in the future comes from a wrong clock, and proves nothing.
+        age = self.now() - self.checked_at(row)
+        if timedelta() <= age < max_age:
+            return CacheResult(row, "hit", age)
+        return await self._revalidated(row, kind, path, wait_s, max_age)
+
+    async def read(
+        self,
+        find: Callable[[], Awaitable[CacheResult]],
+        use: Callable[[CacheResult], Awaitable[T]],
+    ) -> tuple[CacheResult, T]:
+        """Return the file from `find` and the result of `use`. Refetch an unreadable file once.
+
+        The row is never dropped: the storage may recover, and the upstream may not have the file.
+        """
+        copy = await find()
+        try:
+            return copy, await use(copy)
+        except (Unavailable, BadUpstreamResponse):
+            self._unreadable[copy.row.path] = None
+        try:
+            again = await find()
+        finally:
+            self._unreadable.pop(copy.row.path, None)
+        return again, await use(again)
+
+    async def repair(self, path: str, kind: CachePolicy, at: str) -> None:
+        """Download a cached file again and wait until it is stored."""
+        await self._fetch(path, kind, at, None, lost=True)
+
+    def _is_lost(self, row: CachedFile) -> bool:
+        return row.path in self._unreadable or (
+            row.checksum in self._storage.damage and self._small.get(row.checksum) is None
+        )
+
+    async def _refetched(self, row: CachedFile, kind: CachePolicy, at: str) -> CacheResult:
+        """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
+        absent_until = self._absent.get(row.path)
+        if absent_until is not None and self.now() < absent_until:
+            return CacheResult(row, "stale", self.age(row))
+        if row.path in self._fetches:  # possibly a conditional request, which stores nothing
+            copy = await self._revalidated(row, kind, at, kind.wait_s)
+            if copy.failed or not self._is_lost(copy.row):
+                return copy
+        return await self._revalidated(row, kind, at, kind.wait_s)
+
+    async def _get(
+        self,
+        path: str,
+        kind: CachePolicy,
+        at: str,
+        newer_than: datetime | None,
+        *,
+        patient: bool,
+        listed: ValidatedFile | None = None,
+    ) -> CacheResult:
+        row = self._copies.get(path)
+        if row is None:
+            return CacheResult(await self._fetch_on_miss(path, kind, at), "miss", timedelta())
+        if self._is_lost(row):
+            return await self._refetched(row, kind, at)
+        age = self.age(row)
+        if newer_than is not None and self.checked_at(row) <= newer_than:
+            max_age = min(PEER_MAX_AGE, self.now() - newer_than)
+            return await self._revalidated(row, kind, at, peer_max_age=max_age)
+        if listed is not None and listed.row.checksum == row.checksum:
+            age = min(age, max(timedelta(), self.now() - listed.checked_at))
+            return CacheResult(row, "hit", age, listed=True)
+        if kind.fresh is None or age < kind.fresh:
+            return CacheResult(row, "hit", age, fresh_for=kind.fresh and kind.fresh - age)
+        if self._has_failed(path) is not None:
+            return CacheResult(row, "stale", age, failed=True)
+        expired = age >= kind.fresh + kind.stale
+        # After a 404, the file may have been removed, which is worth waiting for.
+        if expired and (patient or path in self._absent or not self._upstream.is_slow(kind.site)):
+            return await self._revalidated(row, kind, at, peer_max_age=kind.fresh)
+        with suppress(Unavailable):  # too many fetches; the next request tries again
+            self._start_fetch(path, kind, at, FETCHES_MAX // 2, kind.fresh)
+        return CacheResult(row, "stale", age, failed=expired)
+
+    async def _fetch_on_miss(self, path: str, kind: CachePolicy, at: str) -> CachedFile:
+        until = self._absent.get(path)
+        if until is not None and self.now() < until:
+            raise NotFound
+        failed = self._has_failed(path)
+        if failed is not None:
+            raise failed.with_traceback(None)
+        try:
+            return await _wait_for(self._start_fetch(path, kind, at, FETCHES_MAX), kind.wait_s)
+        except TimeoutError:
+            raise Unreachable("the upstream is slow; the file is still being fetched", 5) from None
+
+    async def _revalidated(
+        self,
+        row: CachedFile,
+        kind: CachePolicy,
+        at: str,
+        wait_s: float | None = None,
+        peer_max_age: timedelta = PEER_MAX_AGE,
+    ) -> CacheResult:
+        if self._has_failed(row.path) is not None:
+            return CacheResult(row, "stale", self.age(row), failed=True)
+        wait_s = wait_s or self._upstream.settings.wait_s
+        try:
+            oldest = self.now() - peer_max_age
+            while True:
+                fetch = self._start_fetch(row.path, kind, at, FETCHES_MAX // 2, peer_max_age)
+                new = await _wait_for(fetch, wait_s)
+                # A fetch that was already running may have accepted an older copy from a member.
+                if fetch.peer_max_age <= peer_max_age or self.checked_at(new) >= oldest:
+                    break
+        except NotFound as error:
+            # Object stores report permission errors the same way, so a removal needs confirmation.
+            if kind.removed is not None:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(2 * wait_s):  # for each of the two lists
+                        if await asyncio.shield(self._confirm_removal(row, kind.removed, error)):
+                            raise
+            unconfirmed = kind.removed is not None or kind.is_list
+            return CacheResult(row, "stale", self.age(row), failed=unconfirmed)
+        except (TimeoutError, Unavailable, BadUpstreamResponse):
+            return CacheResult(row, "stale", self.age(row), failed=True)
+        return CacheResult(new, "revalidated", self.age(new))
+
+    def _confirm_removal(
+        self, row: CachedFile, removed: Removed, error: NotFound
+    ) -> asyncio.Task[bool]:
+        """The running check of a 404, or a new one. It outlasts clients of a slow upstream."""
+
+        async def confirm() -> bool:
+            try:
+                return await removed(row, error)
+            finally:
+                del self._confirming[row.path]
+
+        if row.path not in self._confirming:
+            self._confirming[row.path] = self._spawn(confirm())
+        return self._confirming[row.path]
+
+    def _spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    def _start_fetch(
+        self,
+        path: str,
+        kind: CachePolicy,
+        at: str,
+        limit: int,
+        peer_max_age: timedelta = PEER_MAX_AGE,
+    ) -> _Fetch:
+        """The running fetch of a path, or a new one. Raises Unavailable at `limit` fetches."""
+        fetch = self._fetches.get(path)
+        if fetch is None:
+            if len(self._fetches) >= limit:
+                raise Unavailable("too many files are being fetched from the upstream", 5)
+            loop = asyncio.get_running_loop()
+            outcome: asyncio.Future[CachedFile] = loop.create_future()
+            fetch = self._fetches[path] = _Fetch(outcome, loop.time(), peer_max_age)
+            self._spawn(self._run(path, kind, at, outcome, peer_max_age))
+        return fetch
+
+    async def _run(
+        self,
+        path: str,
+        kind: CachePolicy,
+        at: str,
+        outcome: asyncio.Future[CachedFile],
+        peer_max_age: timedelta,
+    ) -> None:
+        """Fetch a file and resolve `outcome`, possibly before the storage write completes."""
+
+        def settle(row: CachedFile, checked_at: datetime | None = None) -> None:
+            if outcome.done():
+                return
+            self._absent.pop(path, None)
+            self._failed.pop(path, None)
+            checked_at = min(checked_at or self.now(), self.now())
+            self.rejections.end(row, checked_at)
+            self.validations.put(row, checked_at)
+            self._fetches.pop(path, None)
+            outcome.set_result(row)
+
+        old = None
+        try:
+            old = self._copies.get(path)
+            lost = old is not None and self._is_lost(old)
+            # Another member would only return the row of the lost object again.
+            vouched = None if lost else await self._fetch_via_peer(path, kind, peer_max_age)
+            if vouched is not None:
+                await self._adopt(vouched, kind, partial(settle, checked_at=vouched.checked_at))
+            else:
+                if kind.prepare is not None:
+                    await kind.prepare(path)
+                settle(await self._fetch(path, kind, at, settle, lost=lost))
+        except asyncio.CancelledError:
+            self._fetches.pop(path, None)
+            outcome.cancel()
+            raise
+        except Exception as error:
+            if outcome.done():
+                structlog.get_logger().warning(
+                    "failed to cache upstream file", path=path, reason=str(error)
+                )
+                return
+            self._fetches.pop(path, None)
+            outcome.set_exception(error)
+            outcome.exception()  # mark as retrieved, since no client may be waiting
+            if isinstance(error, NotFound) and old is not None and kind.removed is not None:
+                self._confirm_removal(old, kind.removed, error)
+
+    async def _fetch_via_peer(
+        self, path: str, kind: CachePolicy, max_age: timedelta
+    ) -> ValidatedFile | None:
+        """Fetch a file through the responsible cluster member, if any. Raises NotFound."""
+        if self.coordinator is None:
+            return None
+        if self._copies.get(path) is None:
+            vouched = await self.coordinator.fetch(path, None, stores_body=self._stores_body(kind))
+        elif self.coordinator.peer_for(path) is None:
+            return None
+        else:
+            with self._upstream.measure(kind.site, path) as responded:
+                vouched = await self.coordinator.fetch(path, self.now() - max_age)
+                if vouched is not None:
+                    responded()
+        if vouched is None:
+            return None
+        self.on_peer_file(vouched)
+        own = self._copies.get(path)
+        if own is not None and own.checksum == vouched.row.checksum:
+            return ValidatedFile(own, max(vouched.checked_at, self.checked_at(own)))
+        if own is not None and own.fetched_at > vouched.row.fetched_at:
+            return None  # the member lags, and did not compare its copy with this newer one
+        if vouched.body is not None and sha256(vouched.body) != vouched.row.checksum:
+            return None
+        return vouched
+
+    def _stores_body(self, kind: CachePolicy) -> bool:
+        """Other kinds are served only once stored, which a full disk on this node would prevent."""
+        return self.writer.is_local and kind.early
+
+    async def _adopt(
+        self, vouched: ValidatedFile, kind: CachePolicy, settle: Callable[[CachedFile], None]
+    ) -> None:
+        """Index another member's file. A body that it sent is stored, so backfill need not copy it."""
+        row, body, own = vouched.row, vouched.body, self._copies.get(vouched.row.path)
+        if body is not None and self._stores_body(kind):
+            await self._store_and_index(row, body, own, settle)
+        elif own is None or own.checksum != row.checksum:
+            if body is not None:
+                self._small.put(row.checksum, body)
+            self._copies.put(row, own)
+        settle(row)
+
+    async def fetch_for_peer(
+        self, path: str, kind: CachePolicy, newer_than: datetime | None, *, stores_body: bool
+    ) -> ValidatedFile:
+        """Fetch a file for another member, which then writes its row.
+
+        Unless that member stores the body itself, this returns once the object is durable here.
+        """
+        if newer_than is None:
+            copy = await self.look_up(path, kind)
+        else:
+            wait_s = PEER_LIST_WAIT_S if kind.is_list else self._upstream.settings.wait_s
+            copy = await self.refresh(path, kind, self.now() - newer_than, wait_s)
+        if copy.failed:
+            raise Unreachable("this member cannot reach the upstream")
+        body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
+        if body is not None and stores_body:
+            return ValidatedFile(copy.row, self.checked_at(copy.row), body)
+        async with asyncio.timeout(COLD_WAIT_S):
+            self.writer.hurry()
+            await self._copies.wait_until_stored(path)
+            # A downloaded file stays in the index only if it was stored.
+            if copy.state != "miss" or self._copies.get(path) != copy.row:
+                await open_referenced(self._storage, copy.row.checksum)
+        return ValidatedFile(copy.row, self.checked_at(copy.row), body)
+
+    async def _fetch(
+        self,
+        path: str,
+        kind: CachePolicy,
+        at: str,
+        settle: Callable[[CachedFile], None] | None,
+        *,
+        lost: bool,
+    ) -> CachedFile:
+        old = self._copies.get(path)
+        served = False
+
+        def serve_early(row: CachedFile) -> None:
+            nonlocal served
+            assert settle is not None
+            served = True
+            settle(row)
+
+        async def take(fetched: Fetched) -> CachedFile:
+            early = serve_early if kind.early and settle is not None else None
+            if lost and old is not None and old.checksum == fetched.checksum:
+                await self._store_again(old, fetched, early)
+                return old
+            if old is not None and old.checksum == fetched.checksum:
+                self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
+                return old
+            try:
+                retained = await kind.verify(path, fetched, old)
+            except BadUpstreamResponse as error:
+                if kind.is_list or path.startswith("packages/"):
+                    self.rejections.add(path, fetched, error)
+                raise
+            row = self._row_of(path, fetched, self.now(), retained)
+            await self._store_and_index(row, fetched.held, old, early)
+            if lost and old is not None:
+                self._storage.damage.discard(old.checksum)
+            return row
+
+        rejected = None if lost else self.rejections.unchanged(path)
+        etag = self._etag(old) if old and not lost else None
+        try:
+            new = await self._upstream.fetch(
+                kind.site,
+                at,
+                take,
+                size_max=kind.size_max,
+                etag=rejected.etag if rejected else etag,
+                accept=kind.accept,
+                urgent=old is None or lost or kind.is_list,
+            )
+            if new is None and rejected is not None:
+                raise self.rejections.repeat(rejected)
+        except NotFound:
+            self._absent[path] = self.now() + kind.absent
+            raise
+        except HubError as error:
+            # A cached failure would make clients receive the previous file, which is outdated.
+            if not served:
+                self._note_failure(path, error)
+            raise
+        row = new if new is not None else old
+        assert row is not None
+        return row
+
+    def _etag(self, row: CachedFile) -> str | None:
+        checksum, etag = self._etags.get(row.path, (None, None))
+        return etag if checksum == row.checksum else row.etag
+
+    async def _store_again(
+        self, row: CachedFile, fetched: Fetched, settle: Callable[[CachedFile], None] | None
+    ) -> None:
+        """Store the object of an existing row. It was verified when the row was written."""
+        self._unreadable.pop(row.path, None)
+        if settle is not None and isinstance(fetched.held, bytes) and self.writer.has_room:
+            self._small.put(fetched.checksum, fetched.held)
+            settle(row)
+        await self._store(fetched.held, fetched.checksum)
+
+    def _row_of(
+        self, path: str, fetched: Fetched, at: datetime, retained: RetainedFlags | None
+    ) -> CachedFile:
+        return CachedFile(
+            path=path,
+            checksum=fetched.checksum,
+            size=fetched.size,
+            upstream=self._upstream.settings.urls["repo"],
+            etag=fetched.etag,
+            fetched_at=at,
+            retained=retained,
+        )
+
+    async def _store_and_index(
+        self,
+        row: CachedFile,
+        held: bytes | Spooled,
+        old: CachedFile | None,
+        settle: Callable[[CachedFile], None] | None = None,
+    ) -> None:
+        """Store a verified file. Call `settle` first if the file can be served from memory."""
+        from_memory = False
+        if settle is not None and isinstance(held, bytes):
+            self._small.put(row.checksum, held)
+            if from_memory := self.writer.has_room:
+                self._copies.begin_store(row)
+                settle(row)
+        try:
+            await self._store(held, row.checksum, can_wait=from_memory)
+        except BaseException:
+            self._copies.end_store(row)
+            raise
+        # A row that was replaced or evicted during the write must not return.
+        if not from_memory or self._copies.is_storing(row):
+            self._copies.put(row, old)
+
+    async def _store(
+        self, held: bytes | Spooled, checksum: bytes, *, can_wait: bool = False
+    ) -> None:
+        if isinstance(held, bytes):
+            await self.writer.store(held, checksum, can_wait=can_wait)
+        else:
+            await self._storage.keep(held)
+
+    async def import_file(
+        self, path: str, kind: CachePolicy, fetched: Fetched, vouched_at: datetime
+    ) -> tuple[CachedFile, bool]:
+        """Verify and cache an imported file. Return its row and whether it was newly stored.
+
+        `vouched_at` is when the file was fetched from the upstream. Raises BadUpstreamResponse.
+        """
+        old = self._copies.get(path)
+        if old is not None and old.checksum == fetched.checksum:
+            try:
+                await open_referenced(self._storage, old.checksum)
+            except Damaged:
+                await self._store(fetched.held, fetched.checksum)
+                return old, True
+            return old, False
+        retained = await kind.verify(path, fetched, old)
+        self._absent.pop(path, None)
+        self.validations.discard(path)
+        row = self._row_of(path, fetched, min(vouched_at, self.now()), retained)
+        await self._store_and_index(row, fetched.held, old)
+        return row, True
+
+    def evict(self, path: str) -> None:
+        """Evict a file, along with any cached 404 or failure for its path."""
+        self.validations.discard(path)
+        self._absent.pop(path, None)
+        self._failed.pop(path, None)
+        self.rejections.discard(path)
+        self._copies.drop(path)
+
+    def is_fetching(self, path: str) -> bool:
+        """Whether a file is being downloaded or revalidated."""
+        return path in self._fetches
+
+    def clear_failure(self, path: str) -> None:
+        """Clear a cached failure so that the next request retries."""
+        self._failed.pop(path, None)
+
+    def checked_at(self, row: CachedFile) -> datetime:
+        """Return when a file was last validated upstream, as known to this node."""
+        times = (row.fetched_at, row.confirmed_at, self.validations.get(row))
+        return max(time for time in times if time is not None)
+
+    def validated_at(self, row: CachedFile) -> datetime:
+        """Return when the upstream last confirmed a file, to this hub or to the exporting one."""
+        return max(self.checked_at(row), row.validated_at or row.fetched_at)
+
+    def _note_failure(self, path: str, error: HubError) -> None:
+        self._failed[path] = (self.now() + FAILED_FOR, error)
+        if isinstance(error, BadUpstreamResponse):
+            self.answers["refused"] += 1
+            structlog.get_logger().warning(
+                "upstream response rejected",
+                upstream=self.upstream_name,
+                path=path,
+                reason=str(error),
+            )
+
+    def _has_failed(self, path: str) -> HubError | None:
+        failed = self._failed.get(path)
+        return failed[1] if failed is not None and self.now() < failed[0] else None
+
+    def age(self, row: CachedFile) -> timedelta:
+        """Return the time since a file was last validated upstream."""
+        return max(timedelta(), self.now() - self.checked_at(row))
+
+    async def close(self) -> None:
+        """Store the files that were already served, and cancel the other downloads and writes."""
+        self.writer.hurry()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._timings.mirror_last_store_s):
+                await self._copies.wait_until_all_stored()
+        tasks = list(self._tasks)
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+        await self.writer.close()
+        await self.validations.save()
+        if self.coordinator is not None:
+            await self.coordinator.close()
+
+
+async def _wait_for(fetch: _Fetch, wait_s: float) -> CachedFile:
+    """Wait for a fetch, until `wait_s` after it began. Raises TimeoutError."""
+    async with asyncio.timeout_at(fetch.began + wait_s):
+        return await asyncio.shield(fetch.outcome)

@@ -1,0 +1,1 @@
+"""Sends requests to an upstream, with retries, limits and circuit breakers."""

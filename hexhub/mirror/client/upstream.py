@@ -1,0 +1,384 @@
+"""HTTP client for the upstream, with a connection limit, timeouts, retries and circuit breakers.
+
+Client and `.netrc` credentials are never sent. The configured upstream key is sent only to the
+repository's origin. A response is buffered in memory or in a spool file until the caller's `take`
+callback has verified it. The lists have their own circuit breaker.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AbstractContextManager, AsyncExitStack
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Literal, TypeAlias, TypeVar, get_args
+
+from aiohttp import ClientError, ClientResponse, ClientTimeout
+from yarl import URL
+
+from hexhub.clock import Clock
+from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
+from hexhub.formats.checksum import sha256
+from hexhub.mirror.client import retries
+from hexhub.mirror.client.connection_slots import ConnectionSlots
+from hexhub.mirror.client.latency import Latency
+from hexhub.mirror.client.retries import Retryable
+from hexhub.mirror.client.site_circuit import SiteCircuit
+from hexhub.outbound import http_client
+from hexhub.schema import PUBLIC
+from hexhub.storage import Spooled
+from hexhub.storage.spool import Spool
+from hexhub.telemetry import tracing
+
+T = TypeVar("T")
+Site: TypeAlias = Literal["repo", "api", "builds"]
+
+STALL_S = 15.0
+"""Read timeout within a response."""
+BUILD_S = 600.0
+"""Minimum total timeout for a build (OTP is about 100 MB). The read timeout still applies."""
+PROBE_TIMEOUT_S = 4.0
+PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "public_key"}
+"""An upstream hub responds to these without its own upstream. A 404 is a response too."""
+REDIRECTS_MAX = 3
+PIECE = 256 * 1024
+SMALL = 256 * 1024
+"""Bodies up to this many bytes are verified in memory instead of being spooled."""
+GONE = frozenset({403, 404, 410})
+"""Object stores return 403 for a key that does not exist."""
+
+
+KEY_UNKNOWN = "the upstream's public key is not set, so its files cannot be verified"
+KEY_COMMAND = "hexhub mirror key SHA256:…"
+"""The command that fetches and pins the key, given the fingerprint from the upstream's operator."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UpstreamSettings:
+    """Upstream URLs and request limits. Times are in seconds."""
+
+    urls: dict[Site, str]
+    name: str = PUBLIC
+    """The repository name in its signed files. One `Mirror` holds all state of one upstream."""
+    timeout_s: float = 30.0
+    wait_s: float = 2.0
+    """Timeout for connecting and for revalidating a cached file."""
+    retry_attempts: int = 3
+    retry_delay_s: float = 1.0
+    connections: int = 32
+    polling: bool = True
+    """Whether the signed lists are polled while the mirror is in use."""
+    ca_file: Path | None = None
+    offline: bool = False
+    paused: bool = False
+    """Whether an administrator paused the mirror."""
+    key_unknown: bool = False
+    """Whether no file can be verified, since the upstream's key is not configured."""
+    auth_key: str | None = field(default=None, repr=False)
+    """The Authorization header for the host of the repository."""
+    user_agent: str = "HexHub"
+    allowed: Callable[[str], bool] | None = None
+    """Restricts the IP addresses of the upstream and its redirects."""
+
+    def credentials(self, site: Site) -> dict[str, str]:
+        """Return a site's authorization headers; empty unless it has the repository's origin."""
+        if (
+            self.auth_key is None
+            or URL(self.urls[site]).origin() != URL(self.urls["repo"]).origin()
+        ):
+            return {}
+        return {"Authorization": self.auth_key}
+
+
+@dataclass(frozen=True, slots=True)
+class Fetched:
+    """An unverified response body: in memory when it is small, else in a private file."""
+
+    held: bytes | Spooled
+    size: int
+    checksum: bytes
+    etag: str | None
+
+    @classmethod
+    def small(cls, body: bytes, etag: str | None) -> Fetched:
+        """Wrap an in-memory response body, computing its size and SHA-256."""
+        return cls(body, len(body), sha256(body), etag)
+
+    @classmethod
+    def large(cls, spooled: Spooled, etag: str | None) -> Fetched:
+        """Wrap a spooled response body."""
+        return cls(spooled, spooled.size, spooled.checksum, etag)
+
+    def read(self) -> bytes:
+        """Return the whole body. Blocks on disk IO if the body is spooled."""
+        return self.held if isinstance(self.held, bytes) else self.held.read()
+
+
+class AccessDenied(NotFound):
+    """A 403: a missing file in an object store, or a refusal by the upstream or a web filter."""
+
+
+class KeyRejected(BadUpstreamResponse):
+    """A 401 or 402: the key is missing or wrong, or the license has expired."""
+
+    def __init__(self, message: str, status: int) -> None:
+        super().__init__(message)
+        self.status = status
+
+
+class Upstream:
+    def __init__(self, settings: UpstreamSettings, spool: Spool, clock: Clock) -> None:
+        now, self._clock = clock.now, clock
+        self.settings = settings
+        self.circuits: dict[Site, SiteCircuit] = {
+            site: SiteCircuit(now, partial(self._send_probe, site)) for site in get_args(Site)
+        }
+        """One per site, so that the API's rate limit cannot stop downloads."""
+        self.circuit = self.circuits["repo"]
+        """The breaker that health checks and metrics report."""
+        self.list_circuit = SiteCircuit(now, partial(self._send_probe, "repo"))
+        """For `names` and `versions`, so that failing polls cannot stop downloads either."""
+        self._latencies: dict[Site, Latency] = {site: Latency(now) for site in get_args(Site)}
+        self.results: Counter[str] = Counter()
+        """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
+        self.spool = spool
+        self._slots = ConnectionSlots(settings.connections)
+        self._client = http_client.Client(
+            user_agent=settings.user_agent,
+            time_s=settings.timeout_s,
+            at_once=0,  # `_slots` is the limit; queueing must not count as connect time
+            ca_file=settings.ca_file,
+            allowed=settings.allowed,
+        )
+
+    async def __aenter__(self) -> Upstream:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    @property
+    def name(self) -> str:
+        """The name that identifies this upstream."""
+        return self.settings.name
+
+    def adjust(self, settings: UpstreamSettings) -> None:
+        """Apply new settings. Requests in progress finish with the old ones."""
+        self._slots.resize(settings.connections)
+        self.settings = settings
+
+    def is_slow(self, site: Site) -> bool:
+        """Whether a site's latest requests took more than half of `wait_s`."""
+        return self._latencies[site].slow
+
+    def measure(self, site: Site, path: str) -> AbstractContextManager[Callable[[], None]]:
+        """Time a request for `is_slow`. Call the yielded function when it has a response."""
+        threshold_s = max(self.settings.wait_s / 2, self._clock.timings.slow_upstream_min_s)
+        return self._latencies[site].measure(threshold_s, is_list=_is_list(site, path))
+
+    async def fetch(
+        self,
+        site: Site,
+        path: str,
+        take: Callable[[Fetched], Awaitable[T]],
+        *,
+        size_max: int,
+        etag: str | None = None,
+        accept: str | None = None,
+        urgent: bool = True,
+    ) -> T | None:
+        """Fetch a file and return `take(body)`, or None if it still matches `etag`.
+
+        A request that is not `urgent` waits while urgent ones need the connections.
+        Raises NotFound, Unreachable, BadUpstreamResponse, and any error from `take`.
+        """
+        if self.settings.offline:
+            why = "an administrator paused it" if self.settings.paused else "OFFLINE=true"
+            raise Unreachable(f"the mirror is in offline mode ({why})", 3600)
+        if self.settings.key_unknown:
+            raise Unreachable(f"{KEY_UNKNOWN}: {KEY_COMMAND}", 3600)
+        headers = {"Accept": accept} if accept else {}
+        if etag is not None:
+            headers["If-None-Match"] = etag
+
+        async def send() -> T | None:
+            async with AsyncExitStack() as stack:
+                async with self._slots.hold(urgent=urgent):
+                    fetched = await self._tracked_request(site, path, stack, size_max, headers)
+                return await self._consume(fetched, take) if fetched else None
+
+        try:
+            return await retries.retry(send, self.settings, self._clock)
+        except Retryable as failed:
+            circuit = self._circuit(site, path)
+            raise circuit.give_up_on(path, failed, self.settings.retry_delay_s) from None
+
+    def _circuit(self, site: Site, path: str) -> SiteCircuit:
+        return self.list_circuit if _is_list(site, path) else self.circuits[site]
+
+    async def probe(self) -> None:
+        """Close the circuit breaker of each site that responds again, without waiting for a client.
+
+        After a slow list, this also tests whether the rest of the repository is slow.
+        """
+        await asyncio.gather(
+            self._probe("repo", self.list_circuit),
+            *(self._probe(*each) for each in self.circuits.items()),
+        )
+
+    async def _probe(self, site: Site, circuit: SiteCircuit) -> None:
+        latency = self._latencies[site]
+        is_doubted = latency.needs_probe and circuit is self.circuit and circuit.state == "closed"
+        if self.settings.offline or not (circuit.needs_probe or is_doubted):
+            return
+        latency.needs_probe = False
+        failed = await self._send_probe(site)
+        if failed is None:
+            circuit.succeeded()
+        elif failed.after_s is not None:
+            circuit.open(str(failed), failed.after_s)
+
+    async def _send_probe(self, site: Site) -> Retryable | None:
+        """Return None if a site responds, or else its failure."""
+        try:
+            async with asyncio.timeout(PROBE_TIMEOUT_S), AsyncExitStack() as stack:
+                await self._request(site, PROBE_PATHS[site], stack, SMALL, {})
+        except TimeoutError as error:
+            return Retryable.from_error(error)
+        except Retryable as failed:
+            return failed
+        except (NotFound, BadUpstreamResponse):
+            pass  # the upstream responded
+        return None
+
+    async def _consume(self, fetched: Fetched, take: Callable[[Fetched], Awaitable[T]]) -> T:
+        try:
+            return await take(fetched)
+        except BadUpstreamResponse:
+            self.results["wrong"] += 1
+            raise
+
+    async def _tracked_request(
+        self,
+        site: Site,
+        path: str,
+        stack: AsyncExitStack,
+        size_max: int,
+        headers: dict[str, str],
+    ) -> Fetched | None:
+        """Send a request, count its result and report it to the circuit breaker.
+
+        Returns the response body, valid until the stack closes, or None if it is unchanged.
+        """
+
+        async def request() -> Fetched | None:
+            with tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}):
+                traced = headers | tracing.external_context_headers()
+                return await self._request(site, path, stack, size_max, traced)
+
+        try:
+            result = await self._circuit(site, path).send(path, request)
+        except Retryable:
+            self.results["failed"] += 1
+            raise
+        except (NotFound, BadUpstreamResponse) as error:
+            self.results["missing" if isinstance(error, NotFound) else "wrong"] += 1
+            raise
+        self.results["not_modified" if result is None else "ok"] += 1
+        return result
+
+    async def _request(
+        self,
+        site: Site,
+        path: str,
+        stack: AsyncExitStack,
+        size_max: int,
+        headers: dict[str, str],
+    ) -> Fetched | None:
+        url = f"{self.settings.urls[site]}/{path}"
+        connect = min(max(self.settings.wait_s, 0.5), self.settings.timeout_s)
+        total = self.settings.timeout_s
+        request = self._client.open(
+            "GET",
+            URL(url, encoded=True),
+            headers=headers | self.settings.credentials(site),
+            redirects=REDIRECTS_MAX,
+            timeout=ClientTimeout(
+                total=max(total, BUILD_S) if site == "builds" else total,
+                connect=connect,
+                sock_connect=connect,
+                sock_read=min(STALL_S, self.settings.timeout_s),
+            ),
+        )
+        try:
+            with self.measure(site, path) as responded:
+                async with request as response:
+                    responded()
+                    if response.status == 304 and "If-None-Match" in headers:
+                        return None
+                    return await self._receive(response, stack, size_max)
+        except TooLarge:
+            raise BadUpstreamResponse(f"the upstream sent more than {size_max} bytes") from None
+        except http_client.TooManyRedirects:
+            raise BadUpstreamResponse("the upstream sent too many redirects") from None
+        except (ClientError, TimeoutError) as error:
+            raise Retryable.from_error(error) from None
+        except http_client.NotAllowed as error:
+            raise BadUpstreamResponse(
+                f"the upstream's URL or redirect is invalid: {error}"
+            ) from None
+        except ValueError:
+            raise BadUpstreamResponse("the upstream's URL or redirect is invalid") from None
+
+    async def _receive(
+        self, response: ClientResponse, stack: AsyncExitStack, size_max: int
+    ) -> Fetched:
+        self._check(response)
+        etag = response.headers.get("ETag")
+        small = await self._small(response, size_max)
+        if len(small) <= SMALL and response.content.at_eof():
+            return Fetched.small(small, etag)
+        body = self.spool.take(_pieces(response, small), size_max)
+        return Fetched.large(await stack.enter_async_context(body), etag)
+
+    async def _small(self, response: ClientResponse, size_max: int) -> bytes:
+        """The body, or its first part when there is more. Raises TooLarge."""
+        body = bytearray()
+        while not response.content.at_eof() and len(body) <= SMALL:
+            body += await response.content.readany()
+            if len(body) > size_max:
+                raise TooLarge
+        return bytes(body)
+
+    def _check(self, response: ClientResponse) -> None:
+        """Raise unless the response is complete and successful."""
+        status = response.status
+        if status == 200:
+            return
+        if status in GONE:
+            raise AccessDenied if status == 403 else NotFound
+        if status in (401, 402) and self.name != PUBLIC:
+            advice = "an administrator must check its license and key (hexhub doctor)"
+            raise KeyRejected(f"the upstream {self.name} refused the request: {advice}", status)
+        if status == 401:
+            given = "rejected" if self.settings.auth_key else "requires authentication: set"
+            raise KeyRejected(f"the upstream {given} UPSTREAM_AUTH_KEY", status)
+        retries.check_status(response, self._clock)
+        raise BadUpstreamResponse(f"the upstream returned status {status}")
+
+    async def close(self) -> None:
+        """Close the outbound HTTP connections."""
+        await self._client.close()
+
+
+def _is_list(site: Site, path: str) -> bool:
+    return site == "repo" and path in ("names", "versions")
+
+
+async def _pieces(response: ClientResponse, first: bytes) -> AsyncIterator[bytes]:
+    yield first
+    async for piece in response.content.iter_chunked(PIECE):
+        yield piece

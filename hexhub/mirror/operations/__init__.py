@@ -1,0 +1,1 @@
+"""An operator's tasks on a whole mirror: prefetching, exporting and checking."""

@@ -1,0 +1,57 @@
+"""Revalidates cached files before an export, so that the export is current."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hexhub.domain.rules.release_facts import RETAINED_FOR
+from hexhub.errors import HubError, NotFound
+from hexhub.mirror.operations.prefetch import wait_for_download
+from hexhub.mirror.toolchains import builds, installs
+from hexhub.mirror.transfers.file_result import FileResult
+
+if TYPE_CHECKING:
+    from hexhub.mirror.mirror import Mirror
+
+CONTRADICTED = "the upstream's list contradicts it, so a cache is outdated; export again later"
+DROPPED = (
+    "it no longer lists an advisory or security retirement, and may be outdated; "
+    "export again after {until:%Y-%m-%d %H:%M} UTC"
+)
+
+
+async def refresh(mirror: Mirror, path: str) -> FileResult:
+    """Revalidate a cached file. The status is `current`, `stale` or `obsolete`.
+
+    An obsolete file is not exported: its name is withheld, or the upstream no longer lists it. A
+    current file has a reason if the export must warn about it.
+    """
+    folder, _, file = path.partition("/")
+    is_list = builds.is_list(file) or installs.is_list(file)
+    is_build = folder in ("installs", "builds") and not is_list
+    try:
+        if is_build:
+            get = installs.get if folder == "installs" else builds.get
+            copy = await wait_for_download(mirror, path, lambda: get(mirror.verified, file))
+        else:
+            kind = await mirror.cache_policy(path)
+            since = mirror.now() if kind.fresh is not None else None
+            copy = await mirror.mirrored.look_up(path, kind, since)  # not a use, for the quota
+    except HubError as error:
+        unlisted = isinstance(error, NotFound)
+        if mirror.copies.get(path) is None or (is_build and unlisted):
+            return FileResult(path, "obsolete", "the upstream removed or replaced it")
+        if unlisted:
+            return FileResult(path, "obsolete", "its name is withheld")
+        return FileResult(path, "stale", str(error))
+    if copy.state == "stale":
+        offline = mirror.upstream.settings.offline
+        return FileResult(path, "stale", "offline mode" if offline else "revalidation failed")
+    if folder == "packages":
+        known = await mirror.releases.cached_package(file)  # records the facts for the export
+        if known.is_contradicted:
+            return FileResult(path, "current", CONTRADICTED)
+        flags = (flag for version in known.releases for flag in known.retained.get(version, ()))
+        if dropped_at := max((each.dropped_at or mirror.now() for each in flags), default=None):
+            return FileResult(path, "current", DROPPED.format(until=dropped_at + RETAINED_FOR))
+    return FileResult(path, "current")

@@ -1,0 +1,167 @@
+"""Caches releases ahead of use, with a result for each file."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING
+
+from cluster import ClusterError
+from hexhub.domain.catalog import packages, registry
+from hexhub.domain.rules import package_sources
+from hexhub.domain.rules.package_sources import PackageSource
+from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
+from hexhub.formats import registry as wire
+from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.operations import version_solver
+from hexhub.mirror.transfers.file_result import FileResult
+from hexhub.schema import PUBLIC
+
+if TYPE_CHECKING:
+    from hexhub.mirror.mirror import Mirror
+
+POLL_S = 0.05
+
+
+async def fetch_lists(mirror: Mirror) -> list[FileResult]:
+    """Cache the upstream's `names` and `versions`."""
+    results = [
+        await _fetch(mirror, "names", lambda: mirror.listing("names")),
+        await _fetch(mirror, "versions", lambda: mirror.listing("versions")),
+    ]
+    if not mirror.is_public:  # a vendor refuses its missing lists with any status
+        is_listless = all(mirror.copies.get(each.path) is None for each in results)
+    else:
+        is_missing = all(each.status == "missing" for each in results)
+        is_listless = is_missing and await mirror.releases.has_no_lists()
+    if is_listless:
+        return [FileResult(each.path, "skipped", "the upstream has no lists") for each in results]
+    return await _commit(mirror, results)
+
+
+async def fetch_release(
+    mirror: Mirror, name: str, version: str, checksum: str | None, *, docs: bool
+) -> list[FileResult]:
+    """Cache everything that a client requests to install a release, and optionally its docs."""
+    if mirror.is_public and _is_own_release(mirror, name, version, checksum):
+        return [FileResult(f"packages/{name}", "skipped", "it is published here")]
+    results = [await _fetch_entry(mirror, name)]
+    path = f"tarballs/{name}-{version}.tar"
+    tarball = await _fetch(mirror, path, lambda: mirror.tarball(name, version))
+    row = mirror.copies.get(path) if tarball.status in ("fetched", "had") else None
+    if row is not None and checksum and checksum != row.checksum.hex():
+        tarball = FileResult(path, "failed", "the checksum does not match the lock file")
+    elif row is not None and row.removed_at is not None:
+        tarball = FileResult(path, "removed", "the upstream removed it; mix cannot install it")
+    results.append(tarball)
+    if docs:
+        path = f"docs/{name}-{version}.tar.gz"
+        found = await _fetch(mirror, path, lambda: mirror.docs(name, version))
+        missing = found.status == "missing"
+        results.append(FileResult(path, "skipped", "it has no docs") if missing else found)
+    # mix requests the registry entries of optional dependencies, even if they are not locked.
+    release = (await mirror.releases.cached(name, version)).release
+    for each in release.dependencies if release else ():
+        if each.optional and each.repository in (None, mirror.upstream.name):
+            found = await _fetch_entry(mirror, each.package)
+            if found.status == "failed" and mirror.upstream.settings.offline:
+                found = FileResult(found.path, "skipped", "it is optional, and not cached")
+            if found.status != "missing":
+                results.append(found)
+    return await _commit(mirror, results)
+
+
+async def _commit(mirror: Mirror, results: list[FileResult]) -> list[FileResult]:
+    """Make the cached files last. Until their rows are committed, a restart would lose them."""
+    cached = [each.path for each in results if each.status in ("fetched", "had")]
+    try:
+        await mirror.prefetched.commit(cached)
+    except ClusterError as error:
+        failed, why = cached, f"it could not be recorded ({error}); run hexhub doctor, then retry"
+    else:
+        failed = [path for path in cached if mirror.copies.get(path) is None]
+        why = "it was evicted during the prefetch; check the mirror quota, then retry"
+    return [
+        FileResult(each.path, "failed", why) if each.path in failed else each for each in results
+    ]
+
+
+async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[str, str]:
+    """Select versions for a package and its dependencies. Releases that rules block are left out.
+
+    Raises NotFound, Invalid, Malformed and the mirror's errors.
+    """
+
+    async def load(name: str) -> list[wire.RegistryRelease]:
+        if mirror.names.source(name) is PackageSource.HOSTED:
+            with mirror.copies.store.view() as view:
+                if (hosted := registry.package(view, PUBLIC, name)) is not None:
+                    return list(hosted.releases)
+        try:
+            await wait_for_download(mirror, f"packages/{name}", lambda: _entry(mirror, name))
+            _, known = await mirror.releases.package(name)
+        except NotFound:
+            return []
+        verdicts = await mirror.verdicts.of_package(known)
+        if verdicts.error is not None:
+            raise verdicts.error
+        releases = known.entry.releases if known.entry else ()
+        return [each for each in releases if each.version not in verdicts.blocked]
+
+    return await version_solver.solve(name, requirement, load, mirror.upstream.name)
+
+
+async def wait_for_download(
+    mirror: Mirror, path: str, get: Callable[[], Awaitable[CacheResult]]
+) -> CacheResult:
+    """Call `get`, and outwait the timeout for clients. The upstream's timeouts still apply."""
+    try:
+        return await get()
+    except Unreachable:
+        if not mirror.mirrored.is_fetching(path):
+            raise
+    while mirror.mirrored.is_fetching(path):  # noqa: ASYNC110
+        await asyncio.sleep(POLL_S)
+    return await get()
+
+
+def _is_own_release(mirror: Mirror, name: str, version: str, checksum: str | None) -> bool:
+    """Whether a locked release is this hub's own. A rebar.lock names no organization."""
+    with mirror.copies.store.view() as view:
+        claims = package_sources.claims(view, name)
+        found = (
+            packages.get_release(view, each.repository, name, version) for each in claims.packages
+        )
+        checksums = {release.outer_checksum.hex() for release in found if release}
+    if claims.source is PackageSource.UPSTREAM or not claims.packages:
+        return checksum in checksums
+    if all(each.clash != "exists" for each in claims.packages):
+        return True  # no other package is known to have this name
+    return checksum in checksums if checksum else bool(checksums)
+
+
+async def _entry(mirror: Mirror, name: str) -> CacheResult:
+    return (await mirror.package(name))[0]
+
+
+async def _fetch_entry(mirror: Mirror, name: str) -> FileResult:
+    return await _fetch(mirror, f"packages/{name}", lambda: _entry(mirror, name))
+
+
+async def _fetch(
+    mirror: Mirror, path: str, get: Callable[[], Awaitable[CacheResult]]
+) -> FileResult:
+    had = mirror.copies.get(path) is not None
+    try:
+        copy = await wait_for_download(mirror, path, get)
+        await mirror.require_stored(copy.row)
+    except NotFound:
+        cause = (
+            "this hub withholds the name" if mirror.is_public else "its license does not cover it"
+        )
+        return FileResult(path, "missing", f"not found upstream, or {cause}")
+    except HubError as error:
+        return FileResult(
+            path, "refused" if isinstance(error, RefusedByRule) else "failed", str(error)
+        )
+    return FileResult(path, "had" if had and copy.state != "revalidated" else "fetched")

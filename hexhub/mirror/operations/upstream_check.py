@@ -1,0 +1,131 @@
+"""Upstream connection test: bypasses the cache, and verifies responses and signatures."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.formats import registry_chunks, signing_key
+from hexhub.mirror.client.upstream import Fetched, Site
+from hexhub.mirror.registry.verified_files import DOCUMENT_SIZE_MAX
+from hexhub.mirror.signatures import verification
+
+if TYPE_CHECKING:
+    from hexhub.mirror.mirror import Mirror
+
+TRIAL_S = 12.0
+
+
+@dataclass(frozen=True, slots=True)
+class CheckResult:
+    """The result of one test request.
+
+    `outcome` is `good`, `bad` or `missing` (not found upstream). `said` describes the result.
+    """
+
+    what: str
+    address: str
+    outcome: str
+    said: str
+    seconds: float
+    size: int = 0
+
+
+async def run_checks(mirror: Mirror) -> list[CheckResult]:
+    """Test `names`, one package, the API and the Hex build list.
+
+    The first request bypasses an open circuit. The package is chosen from the upstream's own list,
+    excluding withheld names.
+    """
+    for circuit in (mirror.upstream.list_circuit, *mirror.upstream.circuits.values()):
+        circuit.try_now()
+    names: list[str] = []
+
+    async def listed(fetched: Fetched) -> str:
+        entries = await mirror.verified.on_thread(lambda: _names(mirror, fetched))
+        first = list(entries)[:200]
+        withheld = mirror.names.withheld_among(first)
+        names.extend(name for name in first if name not in withheld)
+        return f"{len(entries):,} names, {_signed(mirror)}"
+
+    async def package(fetched: Fetched) -> str:
+        count = await mirror.verified.on_thread(lambda: _releases(mirror, fetched, names[0]))
+        return f"{count:,} releases, {_signed(mirror)}"
+
+    trials = [await _run_check(mirror, "Names", "repo", "names", listed)]
+    if names:
+        path = f"packages/{names[0]}"
+        trials.append(await _run_check(mirror, "Package", "repo", path, package))
+        trials.append(await _run_check(mirror, "API", "api", path, _document))
+    trials.append(await _run_check(mirror, "Hex builds", "builds", "installs/hex.csv", _builds))
+    return trials
+
+
+async def _run_check(
+    mirror: Mirror,
+    what: str,
+    site: Site,
+    path: str,
+    take: Callable[[Fetched], Awaitable[str]],
+) -> CheckResult:
+    address = f"{mirror.upstream.settings.urls[site]}/{path}"
+    began, size = time.perf_counter(), 0
+
+    async def sized(fetched: Fetched) -> str:
+        nonlocal size
+        size = fetched.size
+        return await take(fetched)
+
+    outcome = "bad"
+    accept = "application/json" if site == "api" else None
+    size_max = verification.RESOURCE_SIZE_MAX if site == "repo" else DOCUMENT_SIZE_MAX
+    try:
+        async with asyncio.timeout(TRIAL_S):
+            said = (
+                await mirror.upstream.fetch(site, path, sized, size_max=size_max, accept=accept)
+                or "no response"
+            )
+            outcome = "good"
+    except TimeoutError:
+        said = f"no response within {TRIAL_S:.0f} seconds"
+    except NotFound:
+        outcome, said = "missing", "the upstream is reachable, but this URL was not found"
+    except BadUpstreamResponse as error:
+        said = f"invalid response: {error}"
+    except HubError as error:
+        said = str(error)
+    return CheckResult(what, address, outcome, said, time.perf_counter() - began, size)
+
+
+def _signed(mirror: Mirror) -> str:
+    return f"signature verified with {signing_key.fingerprint(mirror.verified.public_key)}"
+
+
+def _names(mirror: Mirror, fetched: Fetched) -> dict[str, bytes]:
+    payload = verification.verify_signature(fetched.read(), mirror.verified.public_key)
+    repository, entries = registry_chunks.split(payload)
+    verification.verify_repository(repository, mirror.upstream.name)
+    return entries
+
+
+def _releases(mirror: Mirror, fetched: Fetched, name: str) -> int:
+    return len(mirror.verified.unseal_package(fetched.read(), name).releases)
+
+
+async def _document(fetched: Fetched) -> str:
+    try:
+        msgspec.json.decode(fetched.read(), type=dict[str, object])
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        raise BadUpstreamResponse("not a JSON object") from None
+    return "valid JSON (API responses are not signed)"
+
+
+async def _builds(fetched: Fetched) -> str:
+    lines = fetched.read().count(b"\n")
+    return f"{lines:,} lines (Mix verifies the signature)"

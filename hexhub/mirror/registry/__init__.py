@@ -1,0 +1,1 @@
+"""Follows an upstream's registry: its verified files, names, facts and removals."""

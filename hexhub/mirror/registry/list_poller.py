@@ -1,0 +1,187 @@
+"""Polls the upstream's signed lists, so that cached packages are served without revalidation.
+
+Every node polls, but through `FetchCoordinator`, so one member sends the requests for each list.
+No leader or quorum is needed. Each node verifies the lists and compares packages itself. When the
+lists stop arriving or are rejected, they expire, and packages are revalidated on use again.
+
+The lists confirm a package for less than an hour, and it stays in the response cache while polls
+succeed. Each poll invalidates the packages whose entries changed or reached that age, then stores
+its time in a shared word that extends the remaining responses. If polling stops, they expire in
+every process.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING
+
+import structlog
+from cachetools import LRUCache
+
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
+from hexhub.mirror.signatures import list_agreement
+from hexhub.mirror.signatures.list_agreement import Agreement
+from hexhub.mirror.signatures.signed_lists import SignedLists
+from hexhub.task_runner import Task, describe
+
+if TYPE_CHECKING:
+    from hexhub.mirror.client.upstream import Upstream
+    from hexhub.mirror.registry.verified_files import VerifiedFiles
+    from hexhub.schema import CachedFile
+
+POLL_EVERY_S = 30.0
+SHARED_FOR = timedelta(seconds=25)
+"""A list that any member validated within this time is not requested again."""
+CURRENT_FOR = timedelta(seconds=90)
+"""How long polled lists confirm packages. It allows for one failed poll within the two minutes in
+which an upstream change must take effect."""
+CONFIRMS_FOR = timedelta(minutes=58)
+"""How long after its own validation the lists confirm a package. hex.pm does not rebuild them for a
+retirement. With `CURRENT_FOR`, this keeps the delay of any change below an hour."""
+IDLE_AFTER = timedelta(days=7)
+NO_LISTS_FOR = timedelta(minutes=10)
+"""The pause after an upstream returned 404 for a list that it never served."""
+USE_MARKER = "versions"
+"""The file whose replicated time of last use stands for the whole mirror."""
+AGREEMENTS_MAX = 30_000
+PACKAGES = "packages/"
+
+
+class ListPoller:
+    def __init__(self, upstream: Upstream, files: VerifiedFiles) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._now = files.cache.now
+        self._polled: SignedLists | None = None
+        self._agreements: LRUCache[str, tuple[int, Agreement]] = LRUCache(AGREEMENTS_MAX)
+        self._confirmed: dict[str, datetime] = {}
+        """The validation time behind each package's oldest response that polls may still renew."""
+        self._served: set[str] = set()
+        self._used_at: datetime | None = None
+        self._paused_until: datetime | None = None
+        self._failing = False
+        self.used_packages: set[str] = set()
+        """Paths of the packages that clients requested. `PackageRefresher` removes them."""
+        self.finished = asyncio.Event()
+        """Set after each run of the task."""
+        self.on_confirmed: Callable[[datetime], None] = lambda as_of: None
+        """Called after each poll, once the responses of changed packages are invalidated."""
+
+    def task(self) -> Task:
+        """The polling task. It starts immediately, so that a restarted node has current lists."""
+        return Task("mirror_poll", self.poll, POLL_EVERY_S, initial_delay_s=0, on_copy=False)
+
+    def note_use(self, path: str) -> None:
+        """Note that a client received a cached file. Cheap enough for every response cache hit."""
+        self._served.add(path)
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the polled lists are recent enough to confirm packages."""
+        polled = self._polled
+        return polled is not None and timedelta() <= self._now() - polled.as_of < CURRENT_FOR
+
+    async def confirmation(self, path: str) -> ValidatedFile | None:
+        """Return a cached package and the time of the lists, if current lists confirm it."""
+        row = self._files.index.get(path) if self.is_current else None
+        if row is None or self._files.cache.age(row) >= CONFIRMS_FOR:
+            return None
+        agreement = await self.agreement(row, remember=True)
+        checked_at = self._files.cache.checked_at(row)
+        if agreement is None or not agreement.confirms(checked_at):
+            return None
+        self._confirmed.setdefault(path, checked_at)
+        assert self._polled is not None
+        return ValidatedFile(row, self._polled.as_of)
+
+    async def agreement(self, row: CachedFile, *, remember: bool = False) -> Agreement | None:
+        """Compare a cached package with the lists; None if it is unreadable or they have expired.
+
+        With `remember`, the decoded package stays in memory for the caller.
+        """
+        name = row.path.removeprefix(PACKAGES)
+        known = self._agreements.get(name)
+        if known is not None and known[0] == self._fingerprint(name, row):
+            return known[1] if self.is_current else None
+        try:
+            package = await self._files.read_package(row, remember=remember)
+        except HubError:
+            return None
+        polled = self._polled  # read after the wait, during which a poll may have finished
+        if polled is None or not self.is_current:
+            return None
+        try:
+            listed = polled.package(name)
+            agreement = list_agreement.compare(package, listed, row.fetched_at)
+        except BadUpstreamResponse:
+            agreement = list_agreement.DIFFERS
+        self._agreements[name] = (self._fingerprint(name, row), agreement)
+        return agreement
+
+    def _fingerprint(self, name: str, row: CachedFile) -> int:
+        assert self._polled is not None
+        return hash((row.checksum, self._polled.names.get(name), self._polled.versions.get(name)))
+
+    async def poll(self) -> None:
+        """Update the lists if the mirror is in use. An upstream failure does not fail the task."""
+        self._record_uses()
+        try:
+            if self._is_due():
+                await self._update()
+        except HubError as error:
+            if isinstance(error, NotFound):
+                self._paused_until = self._now() + NO_LISTS_FOR
+            if not self._failing:
+                structlog.get_logger().warning(
+                    "upstream lists are unavailable; packages are revalidated on use",
+                    upstream=self._upstream.name,
+                    reason=describe(error),
+                )
+            self._failing = True
+        finally:
+            self.finished.set()
+
+    def _record_uses(self) -> None:
+        served, self._served, now = self._served, set(), self._now()
+        for path in served:
+            self._files.index.record_use(path, now)
+            if path.startswith(PACKAGES):
+                self.used_packages.add(path)
+        if served:
+            self._used_at = now
+
+    def _is_due(self) -> bool:
+        settings, now = self._upstream.settings, self._now()
+        if not settings.polling or settings.offline or settings.key_unknown:
+            return False
+        if self._paused_until is not None and now < self._paused_until:
+            return False
+        uses = (self._used_at, self._files.index.recorded_use(USE_MARKER))
+        return any(used is not None and now - used < IDLE_AFTER for used in uses)
+
+    async def _update(self) -> None:
+        lists = await self._files.lists(SHARED_FOR)
+        names, versions = lists.names, lists.versions
+        old, changed = self._polled, set[str]()
+        if old is not None and (old.names is not names or old.versions is not versions):
+            changed = await self._files.on_thread(
+                lambda: names.changed_since(old.names) | versions.changed_since(old.versions)
+            )
+        self._polled = lists
+        for name in changed:
+            self._files.index.invalidate(PACKAGES + name)
+        oldest = self._now() - CONFIRMS_FOR
+        for path in [path for path, checked_at in self._confirmed.items() if checked_at <= oldest]:
+            del self._confirmed[path]
+            self._files.index.invalidate(path)
+        self.on_confirmed(self._polled.as_of)
+        if self._used_at is not None:
+            self._files.index.record_use(USE_MARKER, self._used_at)
+        if self._failing:
+            structlog.get_logger().info(
+                "upstream lists are available again", upstream=self._upstream.name
+            )
+        self._failing = False

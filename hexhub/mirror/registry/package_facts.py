@@ -1,0 +1,135 @@
+"""Collects the evidence about a package, and records whatever must outlast the cached files.
+
+Reading is the only path to a record. A package that an earlier release or another member cached
+therefore needs no migration, and a package that the hub never used has no record.
+
+Every read merges the cached entry and list with the stored records, and stores what changed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+import msgspec
+import structlog
+from cachetools import LRUCache
+
+from hexhub.domain.rules import known_package, release_facts
+from hexhub.domain.rules.known_package import (
+    EntryEvidence,
+    KnownPackage,
+    ListEvidence,
+    PackageRecords,
+)
+from hexhub.formats import registry as wire
+from hexhub.mirror.registry import legacy_flags
+from hexhub.mirror.registry.fact_store import FactStore
+from hexhub.mirror.registry.signed_files import DECODED_MAX, SignedFiles
+from hexhub.schema import CachedFile, ReleaseFacts
+
+OFF_LOOP_RELEASES = 30
+
+
+@dataclass(frozen=True, slots=True)
+class _Memo:
+    source: Hashable
+    times: Hashable | None
+    """The validation times, if a later one can change the result."""
+    known: KnownPackage
+
+
+class PackageFacts:
+    def __init__(self, files: SignedFiles, store: FactStore) -> None:
+        self._files = files
+        self.store = store
+        self._memo: LRUCache[tuple[str, bool], _Memo] = LRUCache(DECODED_MAX)
+
+    async def read(self, name: str, row: CachedFile | None, *, lists: bool = True) -> KnownPackage:
+        """Return what is known about a package whose cached entry is `row`. Raises Unavailable.
+
+        Without `lists`, contradictions may be missing. A download that no rule examines passes it,
+        so that it never waits until a new list is decoded.
+        """
+        entry = self.evidence(row, await self._files.read_package(row)) if row else None
+        lists = entry is not None and (lists or bool(self.store.get(name).removals))
+        listed = await self._files.listed(name) if lists else None
+        records = self.store.get(name)
+        source = (row and (row.checksum, row.retained), records, listed and listed.entry)
+        times = (entry and entry.at, listed and (listed.since, listed.at))
+        memo = self._memo.get((name, lists))
+        if memo is None or memo.source != source or memo.times not in (None, times):
+            known = await self._observe(records, row, [entry] if entry else [], listed)
+            if listed is not None:
+                known = replace(known, listed=listed.entry.versions)
+            can_expire = bool(records.removals or known.retained) or any(
+                each.listing for each in known.facts.values()
+            )
+            memo = self._memo[name, lists] = _Memo(source, times if can_expire else None, known)
+        elif entry is not None and memo.known.as_of != entry.at:
+            known = replace(memo.known, as_of=entry.at)
+            memo = self._memo[name, lists] = replace(memo, known=known)
+        return memo.known
+
+    def evidence(self, row: CachedFile, package: wire.RegistryPackage) -> EntryEvidence:
+        """Date a cached entry."""
+        at = self._files.cache.validated_at(row)
+        return EntryEvidence(package, row.checksum, row.validated_at or row.fetched_at, at)
+
+    async def observe(
+        self, row: CachedFile | None, entries: Sequence[EntryEvidence]
+    ) -> KnownPackage:
+        """Record the facts of entries, of which the last prevails. `row` is the cached one's."""
+        name = entries[-1].package.name
+        listed = await self._files.listed(name) if self.store.get(name).removals else None
+        return await self._observe(self.store.get(name), row, entries, listed)
+
+    async def _observe(
+        self,
+        records: PackageRecords,
+        row: CachedFile | None,
+        entries: Sequence[EntryEvidence],
+        listed: ListEvidence | None,
+    ) -> KnownPackage:
+        current = entries[-1] if entries else None
+        at = self._files.cache.validated_at(row) if row and (row.flags or row.retained) else None
+        if at is None and known_package.is_plain(records, entries, listed):
+            return known_package.plain(records.name, current)
+
+        def merge() -> tuple[KnownPackage, list[ReleaseFacts]]:
+            legacy = legacy_flags.decode(records, row, at) if row and at else ()
+            facts = known_package.observe(records, entries, listed, legacy)
+            changed = [
+                each
+                for version, each in facts.items()
+                if release_facts.differs(records.facts.get(version), each)
+            ]
+            return known_package.build(records, facts, current), changed
+
+        size = len(records.facts) + sum(len(each.package.releases) for each in entries)
+        known, changed = await self._files.on_thread(merge) if size > OFF_LOOP_RELEASES else merge()
+        self.store.put(changed)
+        if any(
+            each.version in known.retained and each.version in known.releases for each in changed
+        ):
+            structlog.get_logger().warning(
+                "upstream dropped an advisory or security retirement; retaining it",
+                package=records.name,
+            )
+        return known
+
+    def before_eviction(self, row: CachedFile) -> None:
+        """Record the latest validation of an entry's flags, which only its row implies so far."""
+        records = self.store.get(row.path.removeprefix("packages/"))
+        at = self._files.cache.validated_at(row)
+        self.store.put(legacy_flags.decode(records, row, at))
+        self.store.put(_seen(each, at) for each in records.facts.values() if each.flags)
+
+
+def _seen(facts: ReleaseFacts, at: datetime) -> ReleaseFacts:
+    flags = tuple(
+        each if each.dropped_at else msgspec.structs.replace(each, seen_at=max(each.seen_at, at))
+        for each in facts.flags
+    )
+    return msgspec.structs.replace(facts, flags=flags)

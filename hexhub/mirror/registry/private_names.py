@@ -1,0 +1,328 @@
+"""Compares local names with the upstream's name list, so that no private name is sent upstream.
+
+The transaction that deletes a package writes a `FormerName`. This module recovers the names that
+earlier releases deleted from the audit log.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Set
+from contextlib import suppress
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+import structlog
+
+from hexhub.derived import table_scans, time_slices
+from hexhub.derived.applied_memo import AppliedMemo
+from hexhub.domain.core import cluster_version
+from hexhub.domain.rules import package_sources, upstream_names
+from hexhub.domain.rules.package_sources import PackageSource
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.formats import registry as wire, resource_path
+from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.registry.signed_files import SignedFiles
+from hexhub.schema import (
+    PUBLIC,
+    AllowedName,
+    AuditRecord,
+    FormerName,
+    Organization,
+    Package,
+    Removed,
+    ReservedName,
+)
+
+if TYPE_CHECKING:
+    from cluster import Change
+
+BATCH_MAX = 200
+PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
+"""Valid upstream package names. hex.pm used to allow uppercase letters."""
+CLAIMS = frozenset({Package, FormerName, ReservedName, AllowedName})
+"""The tables that `package_sources` reads."""
+
+
+class PrivateNames:
+    def __init__(self, upstream: Upstream, files: SignedFiles) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._copies = files.index
+        self._store = store = files.index.store
+        self._now = files.cache.now
+        self._is_public = upstream.name == PUBLIC
+        self._backfilled: bytes | None = None
+        """The log history whose former names are complete."""
+        self.is_known_elsewhere: Callable[[str], Awaitable[bool]] = _never
+        """Whether a named upstream other than this one has a package of this name."""
+        self.names_elsewhere: Callable[[], Awaitable[list[str]]] = _no_names
+        """The names of all named upstreams and their packages."""
+        self.declared: frozenset[str] = frozenset()
+        """The packages that an administrator declared this named upstream to have."""
+        self.changes = 0
+        """Incremented when the source of any name may have changed."""
+        self._hosted: set[str] | None = None
+        self._sources = AppliedMemo(store, package_sources.resolve)
+        self._unsubscribe = store.subscribe(self._changed)
+
+    def close(self) -> None:
+        """Stop following the tables."""
+        self._unsubscribe()
+        self._sources.close()
+
+    def _changed(self, change: Change) -> None:
+        if change.keys is None:
+            self.changes += 1
+            self._hosted = None
+        elif any(record in CLAIMS for record, _ in change.keys):
+            self.changes += 1
+            if self._hosted is not None:
+                with self._store.view() as view:
+                    for name in {key[1] for record, key in change.keys if record is Package}:
+                        exists = next(view.find(Package, "name", name), None) is not None
+                        (self._hosted.add if exists else self._hosted.discard)(name)
+
+    @property
+    def hosted(self) -> Set[str]:
+        """Names of all hosted packages, in any repository."""
+        if self._hosted is None:
+            with self._store.view() as view:
+                self._hosted = {package.name for package in view.scan(Package)}
+        return self._hosted
+
+    def source(self, name: str) -> PackageSource:
+        """Return the source of a name in this upstream's repository."""
+        if not self._is_public:
+            # Clients name this repository explicitly, so no package can be confused.
+            return PackageSource.UPSTREAM
+        return self._sources.get(name)
+
+    def require_public(self, name: str) -> None:
+        """Raise NotFound for an invalid or withheld name, exactly as for an unknown package."""
+        if not PACKAGE_NAME.fullmatch(name) or self.source(name) is not PackageSource.UPSTREAM:
+            raise NotFound
+
+    async def require_requestable(self, name: str) -> None:
+        """Raise NotFound unless a package may be requested. Raises the errors of fetching a list.
+
+        A name that belongs to another repository is sent only if this upstream lists it too. It is
+        not withheld outright, or a vendor could make any public package unavailable.
+        """
+        self.require_public(name)
+        is_hosted = not self._is_public and name.lower() in self.hosted
+        if not (is_hosted or await self.is_known_elsewhere(name)):
+            return
+        if name in self.declared or self._copies.get(f"packages/{name}") is not None:
+            return
+        if self._is_public:
+            with self._store.view() as view:
+                if "upstream" in package_sources.claims(view, name).exceptions.values():
+                    return
+        if name not in (await self._files.entries("names"))[1]:
+            raise NotFound
+
+    def withheld_among(self, names: Iterable[str]) -> set[str]:
+        """Return the names that must not be requested from the upstream or served from it."""
+        if not self._is_public:
+            return set()
+        with self._store.view() as view:
+            return package_sources.not_upstream(view, names, self.hosted)
+
+    async def leaks_private_name(self, text: str) -> bool:
+        """Whether forwarding a search would leak a local package name or an organization name.
+
+        Substrings of hosted, former and vendor names count, unless a public name has them too.
+        """
+        text = text.lower()
+        words = set(re.findall("[a-z0-9_]+", text))
+        with self._store.view() as view:
+            if any(
+                package_sources.resolve(view, word) is not PackageSource.UPSTREAM for word in words
+            ):
+                return True
+            named = [row.name for row in view.scan(Organization) if _mentions(text, row.name)]
+            ours = [*self.hosted, *(row.name for row in view.scan(FormerName))]
+        ours += await self.names_elsewhere()
+        parts = [word for word in words if any(word in name for name in ours)]
+        if not named and not parts:
+            return False
+        for newer_than in (None, self._now()):  # revalidate, as the package may be new upstream
+            try:
+                _, theirs = await self._files.entries("names", newer_than)
+            except (HubError, TimeoutError):
+                return True
+            if all(name in theirs for name in named) and all(
+                any(part in name for name in theirs) for part in parts
+            ):
+                return False
+        return True
+
+    async def may_have_package(self, name: str) -> bool:
+        """Whether a package may exist upstream, using `names` so that the name is never sent.
+
+        True if the upstream has no valid list. A stale list is authoritative only in offline mode,
+        because otherwise a missing package may simply be new. Raises NotFound for a withheld name.
+        """
+        self.require_public(name)
+        if self._copies.get("names") is None and self._has_documents(name):
+            return True  # without a list, the lookup would fail during an outage
+        try:
+            copy, entries = await self._files.entries("names")
+            return name in entries or (copy.failed and not self._upstream.settings.offline)
+        except (NotFound, BadUpstreamResponse):
+            return True
+
+    def _has_documents(self, name: str) -> bool:
+        """Whether an API response about a package or one of its releases is cached."""
+        path, copies = f"api/packages/{name}", self._copies
+        with self._store.view() as view:
+            below = next(copies.scan(view, f"{path}/"), None)
+        return copies.get(path) is not None or (
+            below is not None and below.path.startswith(f"{path}/")
+        )
+
+    async def check_collision(self, name: str) -> str:
+        """Whether the upstream has a name, which is not sent: `exists`, `none` or `unchecked`.
+
+        Cached files of any age prove that it has, and only a current list that it has not.
+        """
+        if self._copies.get(f"packages/{name}") is not None:
+            return "exists"
+        entries, is_current = await self._listed_names()
+        return "exists" if name in (entries or ()) else "none" if is_current else "unchecked"
+
+    async def missing_names(self, names: set[str]) -> frozenset[str]:
+        """Return the names that are absent upstream or withheld; empty without a list."""
+        entries = (await self._listed_names())[0] if names else None
+        if entries is None:
+            return frozenset()
+        hidden = self.withheld_among(names)
+        return frozenset(name for name in names if name not in entries or name in hidden)
+
+    async def _listed_names(self) -> tuple[Mapping[str, bytes] | None, bool]:
+        """Return the best available `names`, and whether it is current."""
+        settings = self._upstream.settings
+        with suppress(TimeoutError, HubError):
+            async with asyncio.timeout(settings.wait_s):
+                copy, entries = await self._files.entries("names")
+                return entries, settings.offline or not copy.failed
+        return await self.cached_names(), False
+
+    async def cached_names(self) -> Mapping[str, bytes] | None:
+        """Return the cached `names` without a request; None if it is missing or unreadable."""
+        row = self._copies.get("names")
+        try:
+            return await self._files.read_list(row) if row else None
+        except HubError:
+            return None
+
+    async def check_names(self) -> None:
+        """Record and log new collisions of hosted and former names with upstream names."""
+        own_names = self.hosted
+        former = [
+            row
+            async for rows in table_scans.rows(self._store, FormerName, pause_s=0)
+            for row in rows
+            if row.state == upstream_names.WITHHELD and row.clash != "exists"
+        ]
+        if not own_names and not former:
+            return
+        with self._store.view() as view:
+            unchecked = upstream_names.list_unchecked(view)
+        published = max((each.created_at for each in unchecked), default=None)
+        try:
+            copy, entries = await self._files.entries("names", published)
+        except HubError:
+            return
+        offline = self._upstream.settings.offline
+
+        def since(name: str) -> datetime | None:
+            # Behind an air gap, an unchecked package may have been in use for months.
+            return None if offline else _updated_at(entries.get(name))
+
+        # An older list cannot show that a name was free.
+        mine = [each for each in unchecked if each.name in entries or offline or not copy.failed]
+        with self._store.view() as view:
+            for name in entries.keys() & own_names:
+                mine += [each for each in view.find(Package, "name", name) if each.clash == "none"]
+        for package in mine:
+            clash = "exists" if package.name in entries else "none"
+            await self._store.transact(
+                upstream_names.record_clash,
+                package.repository,
+                package.name,
+                clash,
+                since(package.name),
+            )
+            if clash == "exists":
+                _log_clash(package.repository, package.name)
+        for row in former:
+            if row.name in entries:
+                await self._store.transact(
+                    upstream_names.record_former_clash, row.name, since(row.name)
+                )
+                _log_clash(row.repository, row.name)
+
+    async def backfill(self) -> None:
+        """Record the names of the packages that a release before 0.4.0 deleted.
+
+        This runs once per start, and repeatedly while an older member can still delete packages.
+        """
+        with self._store.view() as view:
+            history, final = view.history, cluster_version.all_members_run(view, "0.4.0")
+        if self._backfilled == history:
+            return
+        found = {
+            row.package: row.repository
+            async for rows in table_scans.rows(self._store, Removed, pause_s=0)
+            for row in rows
+        }
+        found = dict(await time_slices.gather(self._audited_packages())) | found
+        unrecorded = await time_slices.read(self._store, found, upstream_names.is_unrecorded)
+        names = [(found[name], name) for name, new in zip(found, unrecorded, strict=True) if new]
+        for start in range(0, len(names), BATCH_MAX):
+            batch = names[start : start + BATCH_MAX]
+            await self._store.transact(upstream_names.backfill_former, batch, self._now())
+        self._backfilled = history if final else None
+
+    def _audited_packages(self) -> Iterator[tuple[str, str]]:
+        """Yield the name and repository of each package in the audit log, from one record each."""
+        after: tuple[str, ...] | None = None
+        while True:
+            with self._store.view() as view:
+                row = next(view.find(AuditRecord, "package", after=after), None)
+            if row is None or row.package is None:
+                return
+            after = (row.package,)
+            package = row.params.get("package")
+            repository = package.get("repository") if isinstance(package, dict) else None
+            yield row.package.partition("/")[0], repository or row.organization or PUBLIC
+
+
+def _updated_at(entry: bytes | None) -> datetime | None:
+    """The date in a package's entry of `names`."""
+    with suppress(HubError):
+        if entry is not None:
+            return wire.decode_names(wire.join([entry], PUBLIC)).packages[0].updated_at
+    return None
+
+
+async def _never(_name: str) -> bool:
+    return False
+
+
+async def _no_names() -> list[str]:
+    return []
+
+
+def _log_clash(repository: str, name: str) -> None:
+    structlog.get_logger().warning(
+        "hosted package name also exists upstream", repository=repository, package=name
+    )
+
+
+def _mentions(text: str, organization: str) -> bool:
+    """Whether a lower-case text contains this name, alone or separated by a `_`."""
+    return re.search(rf"(?<![a-z0-9]){re.escape(organization)}(?![a-z0-9])", text) is not None

@@ -1,0 +1,304 @@
+"""Detects releases removed upstream, records them, and marks their cached tarballs.
+
+hex.pm removes releases and packages of any age, mainly malware. A missing release can also mean a
+replayed old file or an object store permission error, so the signed lists must confirm each
+removal. Tarballs are retained because lock files refer to them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Set
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+import msgspec
+import structlog
+from cachetools import LRUCache
+
+from hexhub.domain.operations import stored_facts
+from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, State
+from hexhub.errors import HubError, NotFound
+from hexhub.formats import registry as wire, resource_path
+from hexhub.mirror.client.upstream import AccessDenied
+from hexhub.mirror.registry.package_facts import PackageFacts
+from hexhub.mirror.registry.signed_files import SignedFiles
+from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.signed_lists import ListedPackage
+from hexhub.mirror.signatures.verification import RolledBack, Unretired
+from hexhub.schema import PUBLIC, CachedFile, ReleaseListing, UpstreamRemoval
+
+LIST_MAX_AGE = timedelta(seconds=5)
+"""Lists validated within this time are not fetched again."""
+DISPUTES_MAX = 20_000
+
+
+@dataclass(frozen=True, slots=True)
+class _Dispute:
+    """The upstream stopped serving releases of a cached entry that was validated at `checked_at`."""
+
+    checked_at: datetime
+    served: Set[str]
+    listed: Set[str]
+
+
+class UpstreamRemovals:
+    def __init__(self, files: SignedFiles, facts: PackageFacts) -> None:
+        self._files = files
+        self._copies = files.index
+        self._mirrored = files.cache
+        self._facts = facts
+        self._disputes: LRUCache[str, _Dispute] = LRUCache(DISPUTES_MAX)
+
+    def get(self, name: str, version: str) -> UpstreamRemoval | None:
+        """Return the record of a removal. `KnownPackage` decides whether it still applies."""
+        found = self._facts.store.get(name).removals.get(version)
+        if found is None and (row := self._copies.get(_tarball(name, version))) and row.removed_at:
+            return self.new_record(name, version, row.removed_at)  # marked before 0.4.0
+        return found
+
+    def new_record(self, name: str, version: str, at: datetime) -> UpstreamRemoval:
+        """Build the record of a removal whose tarball checksum is unknown."""
+        return UpstreamRemoval(
+            upstream=self._copies.upstream, package=name, version=version, confirmed_at=at
+        )
+
+    def disputed_state(self, name: str, version: str) -> State | None:
+        """Return the state of a cached release that the upstream stopped serving, or else None."""
+        row, dispute = self._copies.get(f"packages/{name}"), self._disputes.get(name)
+        if row is None or dispute is None or version in dispute.served:
+            return None
+        if self._mirrored.checked_at(row) > dispute.checked_at:
+            return None
+        return State.CONTRADICTED if version in dispute.listed else State.UNDETERMINED
+
+    async def _dispute(self, name: str, served: Set[str]) -> ListedPackage | None:
+        """Note that the upstream serves only these versions, and return its list entries."""
+        self._note_served(name, served, None)
+        listed = await self._listed(name)
+        self._note_served(name, served, listed)
+        return listed
+
+    def _note_served(self, name: str, served: Set[str], listed: ListedPackage | None) -> None:
+        if (row := self._copies.get(f"packages/{name}")) is not None:
+            checked_at = self._mirrored.checked_at(row)
+            self._disputes[name] = _Dispute(checked_at, served, _versions(listed))
+
+    async def refuse_replay(self, before: EntryEvidence | None, new: wire.RegistryPackage) -> None:
+        """Raise RolledBack if `new` may be outdated, unless the signed lists support it.
+
+        Raises NotFound for the entry of a package that was removed, and is still unlisted.
+        """
+        name, old = new.name, before.package if before else None
+        removals = self._facts.store.get(name).removals
+        # An entry has no date, so an older one can look like an unretirement or a new release.
+        restores = any(
+            version in removals or _tarball(name, version) in self._copies.removed
+            for version in versions_of(new) - (versions_of(old) if old else set())
+        )
+        if before is not None:
+            try:
+                verification.refuse_rollback(before.package, new, before.at)
+            except RolledBack:
+                if not await self._confirm_change(before.package, new, restores=restores):
+                    raise
+                return
+        if not restores and not (old and verification.drops_flags(old, new)):
+            return
+        try:
+            listed = await self._listed(name)
+        except NotFound:
+            return  # the upstream has never served lists
+        except HubError:
+            raise _reversal(new, None) from None
+        if old is None and listed is None:
+            raise NotFound
+        # Without an entry to serve instead, accept it. Its unlisted releases remain removed.
+        if old is not None and not _is_current(new, listed):
+            raise _reversal(new, listed)
+
+    async def _confirm_change(
+        self, old: wire.RegistryPackage, new: wire.RegistryPackage, *, restores: bool
+    ) -> bool:
+        try:
+            listed = await self._dispute(new.name, versions_of(new))
+        except NotFound:  # a vendor without lists shows older releases after a license upgrade
+            return not restores and versions_of(old) <= versions_of(new)
+        except HubError:
+            return False
+        return _is_current(new, listed) and verification.explains_omissions(old, new, listed)
+
+    def update_tarballs(self, known: KnownPackage, cached: Mapping[str, CachedFile]) -> None:
+        """Evict the tarballs of republished releases, and clear the marks of restored ones."""
+        for version, row in cached.items():
+            if (release := known.releases.get(version)) is None:
+                continue
+            if row.checksum != release.outer_checksum:
+                self._mirrored.evict(row.path)
+            elif row.removed_at is not None:
+                self._copies.put(msgspec.structs.replace(row, removed_at=None))
+
+    def unmark_restored(self, known: KnownPackage) -> None:
+        """Clear the marks of removals that have ended, which a list alone can cause."""
+        for version in self._facts.store.get(known.name).removals.keys() - known.removed.keys():
+            row = self._copies.get(_tarball(known.name, version))
+            if row and row.removed_at and known.as_of and row.removed_at <= known.as_of:
+                self.update_tarballs(known, {version: row})
+
+    async def record_unlisted_tarballs(
+        self, new: wire.RegistryPackage, cached: Mapping[str, CachedFile]
+    ) -> None:
+        """Like `record_missing`, if the previous registry entry was evicted or is unreadable.
+
+        Each cached tarball was verified against a signed entry, which proves that it was listed.
+        """
+        served = versions_of(new)
+        missing = [
+            msgspec.structs.replace(
+                self.new_record(new.name, version, self._mirrored.now()),
+                checksum=row.checksum,
+                listed_at=row.fetched_at,
+            )
+            for version, row in cached.items()
+            if version not in served and row.removed_at is None
+        ]
+        with suppress(HubError):
+            if missing and _versions(await self._dispute(new.name, served)) == served:
+                self.record(missing)
+
+    def record_missing(self, entry: EntryEvidence, remaining: Set[str], at: datetime) -> None:
+        """Record the releases of a signed entry that were not among the `remaining` ones `at`."""
+        self.record(
+            msgspec.structs.replace(
+                self.new_record(entry.package.name, release.version, at),
+                checksum=release.outer_checksum,
+                listed_at=entry.at,
+            )
+            for release in entry.package.releases
+            if release.version not in remaining
+        )
+
+    def record(self, records: Iterable[UpstreamRemoval]) -> None:
+        """Put removals into effect."""
+        changed = []
+        for record in records:
+            known = self.get(record.package, record.version)
+            merged = stored_facts.merge(known, record)
+            cached = self.mark_files(merged)
+            if known is None:
+                structlog.get_logger().warning(
+                    "release removed upstream",
+                    package=record.package,
+                    version=record.version,
+                    kept=cached,
+                )
+            if merged != known:
+                changed.append(merged)
+        self._facts.store.put(changed)
+
+    def record_omitted(self, omitted: Mapping[str, Set[str]]) -> None:
+        """Record that the list stopped showing releases. A stale entry then cannot hide that."""
+        store, now = self._facts.store, self._mirrored.now()
+        listing = ReleaseListing(listed=False, since=now, at=now)
+        store.put(
+            msgspec.structs.replace(store.blank(name, version), listing=listing)
+            for name, versions in omitted.items()
+            if resource_path.parse(f"packages/{name}") and self._copies.get(f"packages/{name}")
+            for version in versions
+        )
+
+    def mark_files(self, record: UpstreamRemoval) -> bool:
+        """Mark a removed release's tarball and evict its docs. Return whether it has a tarball."""
+        docs = f"docs/{record.package}-{record.version}.tar.gz"
+        if self._copies.get(docs) is not None:
+            self._mirrored.evict(docs)
+        row = self._copies.get(_tarball(record.package, record.version))
+        if row is None:
+            return False
+        if record.checksum not in (None, row.checksum):
+            self._mirrored.evict(row.path)  # republished before its removal
+            return False
+        if row.removed_at is None:
+            self._copies.put(msgspec.structs.replace(row, removed_at=record.confirmed_at))
+        return True
+
+    async def evict_if_removed(self, row: CachedFile, error: NotFound) -> bool:
+        """Whether the signed lists confirm an upstream 404 for a package or API response.
+
+        If so, evict the file. If the whole package was removed, evict its registry entry too.
+        """
+        name, _, rest = row.path.removeprefix("api/").removeprefix("packages/").partition("/")
+        try:
+            # A web filter sends 403 for everything, which is an outage and disputes nothing.
+            disputes = row.path.startswith("packages/") and not isinstance(error, AccessDenied)
+            listed = await (self._dispute(name, frozenset()) if disputes else self._listed(name))
+        except HubError:
+            return False
+        kind, _, about = rest.partition("/")
+        versions = _versions(listed)
+        if disputes:
+            self._note_served(name, versions, listed)  # the lists refute the 404
+        elif row.path.startswith("packages/") and self._copies.upstream == PUBLIC:
+            # An upstream hub serves its lists, but refuses a package if it blocks every release.
+            self._note_served(name, frozenset(), listed)
+        if versions and (kind != "releases" or about.partition("/")[0] in versions):
+            return False
+        if not versions:
+            with suppress(HubError):
+                if (entry := self._copies.get(f"packages/{name}")) is not None:
+                    self.record_omitted({name: versions_of(await self._files.read_package(entry))})
+            if isinstance(error, AccessDenied) and self._copies.upstream != PUBLIC:
+                return False  # a lapsed license looks like this; the gate still does not pass
+            await self.evict_package(name, self._mirrored.now())
+        self._mirrored.evict(row.path)
+        return True
+
+    async def evict_package(self, name: str, at: datetime) -> None:
+        """Record that all cached releases of a package were removed, and evict its entry."""
+        row = self._copies.get(f"packages/{name}")
+        if row is None:
+            return
+        try:
+            entry = self._facts.evidence(row, await self._files.read_package(row))
+        except HubError:
+            structlog.get_logger().warning("package removed upstream", package=name)
+        else:
+            self.record_missing(entry, frozenset(), at)
+        self._facts.before_eviction(row)
+        self._mirrored.evict(row.path)
+
+    async def _listed(self, name: str) -> ListedPackage | None:
+        """Return a package's entries in the current upstream lists; None if it is unlisted.
+
+        Raises HubError if the lists are unavailable or disagree, which means that one is stale.
+        """
+        return (await self._files.lists(LIST_MAX_AGE)).package(name)
+
+
+def _reversal(package: wire.RegistryPackage, listed: ListedPackage | None) -> RolledBack:
+    if listed is not None and _is_current(package, replace(listed, retired=frozenset())):
+        return Unretired(f"{package.name} lacks a retirement that the upstream's lists still show")
+    return RolledBack(
+        f"{package.name} was rolled back: it reverses a retirement, advisory or removal, "
+        "and the upstream's lists do not confirm that"
+    )
+
+
+def _is_current(package: wire.RegistryPackage, listed: ListedPackage | None) -> bool:
+    """Whether each release of an entry is listed, and has the flags that the lists show."""
+    return versions_of(package) <= _versions(listed) and not any(
+        verification.lacks_listed_flag(each, listed) for each in package.releases
+    )
+
+
+def _versions(listed: ListedPackage | None) -> Set[str]:
+    return listed.versions if listed else frozenset()
+
+
+def versions_of(package: wire.RegistryPackage) -> set[str]:
+    """Return the versions in a registry entry."""
+    return {release.version for release in package.releases}
+
+
+def _tarball(name: str, version: str) -> str:
+    return f"tarballs/{name}-{version}.tar"

@@ -1,0 +1,1 @@
+"""Determines each release's status, license and verdict, and which releases are offered."""

@@ -1,0 +1,87 @@
+"""Searches the upstream's API without disclosing private names or failing during an outage.
+
+No other module searches the upstream.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from urllib.parse import urlencode
+
+import msgspec
+from cachetools import LRUCache
+
+from hexhub.errors import BadUpstreamResponse, HubError
+from hexhub.mirror.client.upstream import Fetched, Upstream
+from hexhub.mirror.registry.private_names import PrivateNames
+from hexhub.mirror.registry.signed_files import SignedFiles
+from hexhub.mirror.registry.verified_files import DOCUMENT_SIZE_MAX
+
+CACHED_MAX = 200
+FRESH = timedelta(seconds=60)
+TEXT_LENGTH_MAX = 200
+
+
+@dataclass(frozen=True, slots=True)
+class SearchResult:
+    """Packages in the upstream's API format. A withheld search looks like one without matches."""
+
+    packages: list[dict[str, object]] = field(default_factory=list)
+    unavailable: bool = False
+
+
+class UpstreamSearch:
+    def __init__(self, upstream: Upstream, files: SignedFiles, names: PrivateNames) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._names = names
+        self._cached: LRUCache[str, tuple[datetime, list[dict[str, object]]]] = LRUCache(CACHED_MAX)
+
+    async def find(
+        self, text: str, pages: Iterable[int] = (1,), per_page: int = 100, sort: object = None
+    ) -> SearchResult:
+        """Return the matches on these pages, without withheld names. Raises no upstream error."""
+        text = text.strip()
+        if not text or len(text) > TEXT_LENGTH_MAX or not text.isprintable():
+            return SearchResult()
+        if await self._names.leaks_private_name(text):
+            # Report an outage as any other search would, so that it does not reveal the name.
+            upstream = self._upstream
+            down = upstream.settings.offline or upstream.circuits["api"].state != "closed"
+            return SearchResult(unavailable=down)
+        found: list[dict[str, object]] = []
+        try:
+            for page in pages:
+                query = {"search": text, "page": page, "per_page": per_page}
+                found += await self._page(urlencode(query | ({"sort": sort} if sort else {})))
+        except (HubError, TimeoutError):
+            return SearchResult(unavailable=True)
+        hidden = self._names.withheld_among(str(each["name"]) for each in found)
+        return SearchResult([each for each in found if each["name"] not in hidden])
+
+    async def _page(self, query: str) -> list[dict[str, object]]:
+        known = self._cached.get(query)
+        if known is None or known[0] <= self._files.cache.now():
+            async with asyncio.timeout(self._upstream.settings.wait_s):
+                found = await self._upstream.fetch(
+                    "api",
+                    f"packages?{query}",
+                    self._decode,
+                    size_max=DOCUMENT_SIZE_MAX,
+                    accept="application/json",
+                )
+            named = [each for each in found or () if isinstance(each.get("name"), str)]
+            known = self._cached[query] = (self._files.cache.now() + FRESH, named)
+        return known[1]
+
+    async def _decode(self, fetched: Fetched) -> list[dict[str, object]]:
+        body = await self._files.on_thread(fetched.read)
+        try:
+            return msgspec.json.decode(body, type=list[dict[str, object]])
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+            raise BadUpstreamResponse(
+                "the upstream search result is not a list of packages"
+            ) from None

@@ -1,0 +1,126 @@
+"""The steps of `Mirror.tarball`: resolve the release, decide on it, fetch it and verify it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from hexhub.domain.rules.known_package import KnownPackage
+from hexhub.errors import BadUpstreamResponse, NotFound, NotLicensed
+from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.registry.private_names import PrivateNames
+from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of
+from hexhub.mirror.releases import offline
+from hexhub.mirror.releases.release_status import ReleaseStatuses
+from hexhub.mirror.releases.verdicts import UpstreamVerdicts
+from hexhub.schema import PUBLIC
+
+
+@dataclass(frozen=True, slots=True)
+class ResolvedRelease:
+    """A requested release, with as much of its package as the rules and the verification need."""
+
+    known: KnownPackage
+    version: str
+    entry: CacheResult | None = None
+    is_deferred: bool = False
+    """Whether only the member that downloads the tarball reads the entry."""
+
+    @property
+    def path(self) -> str:
+        return _path(self.known.name, self.version)
+
+
+class TarballDownloads:
+    def __init__(
+        self,
+        files: VerifiedFiles,
+        names: PrivateNames,
+        releases: ReleaseStatuses,
+        verdicts: UpstreamVerdicts,
+    ) -> None:
+        self._index = files.index
+        self._cache = files.cache
+        self._names = names
+        self._releases = releases
+        self._verdicts = verdicts
+        self._is_public = files.index.upstream == PUBLIC
+        self._policy = files.tarball
+        self._deferred_policy = replace(files.tarball, prepare=self.require_listed)
+
+    async def resolve(self, name: str, version: str) -> ResolvedRelease:
+        """Find a release. Raises NotFound, also for a withheld name."""
+        self._names.require_public(name)
+        cached, rules = self._index.get(_path(name, version)), self._verdicts.rules
+        if cached is None:
+            # An uncached entry is fetched first, or the two downloads would share one deadline.
+            if self._is_public and not rules.rules and self._index.get(f"packages/{name}"):
+                await self._names.require_requestable(name)
+                return ResolvedRelease(KnownPackage(name), version, is_deferred=True)
+        elif not rules.needs_facts:
+            return ResolvedRelease(KnownPackage(name), version)
+        elif cached.removed_at is not None:
+            known = await self._releases.cached_package(name)  # its package may no longer exist
+            if version not in known.releases:
+                return ResolvedRelease(known, version)
+        return await self.package_with(name, version)
+
+    async def decide(self, release: ResolvedRelease) -> datetime | None:
+        """Apply the rules, and return when their verdict ends. Raises RefusedByRule."""
+        if not self._verdicts.rules.rules:
+            return None
+        return (await self._verdicts.require_allowed(release.known, release.version)).until
+
+    async def fetch(self, release: ResolvedRelease, until: datetime | None) -> CacheResult:
+        """Return the tarball, which is fresh for as long as its verdict holds.
+
+        Raises BadUpstreamResponse if a download does not match the entry's checksum.
+        """
+        policy = self._deferred_policy if release.is_deferred else self._policy
+        try:
+            copy = await self._cache.get(release.path, policy)
+        except NotFound:
+            if self._is_public:
+                raise
+            raise NotLicensed(
+                f"the upstream {self._index.upstream} lists {release.known.name} {release.version}, "
+                "but refuses its tarball. If its license does not cover this release, use an older one"
+            ) from None
+        if not self._verdicts.rules.needs_facts or copy.state != "hit":
+            return copy
+        if (entry := release.entry) is None or entry.state != "hit":
+            return offline.short_lived(copy)
+        return replace(entry, row=copy.row, deadline=until)
+
+    async def verify_again(
+        self, release: ResolvedRelease, mismatch: BadUpstreamResponse
+    ) -> CacheResult:
+        """Retry if the release was republished since its entry was cached, or raise `mismatch`."""
+        name, version = release.known.name, release.version
+        before = await self._releases.cached_package(name) if release.is_deferred else release.known
+        _, current = await self._releases.package(name, newer_than=self._cache.now())
+        if checksum_of(current.entry, version) == checksum_of(before.entry, version):
+            raise mismatch
+        self._cache.clear_failure(release.path)
+        republished = await self.package_with(name, version)  # it can have another license
+        return await self.fetch(republished, await self.decide(republished))
+
+    async def require_listed(self, path: str) -> None:
+        """Load the registry entry that verifies a tarball. Raises NotFound."""
+        name, _, rest = path.removeprefix("tarballs/").partition("-")
+        await self.package_with(name, rest.removesuffix(".tar"))
+
+    async def package_with(self, name: str, version: str) -> ResolvedRelease:
+        """Read a package, and fetch it again if it lacks this release. Raises NotFound."""
+        entry, known = await self._releases.package(name, trust_lists=True)
+        if version not in known.releases:
+            since = self._cache.now() - REFETCH_INTERVAL
+            entry, known = await self._releases.package(name, newer_than=since)
+        # A cached tarball is served even after its removal, since lock files refer to it.
+        if version not in known.releases and not self._index.get(_path(name, version)):
+            raise NotFound
+        return ResolvedRelease(known, version, entry)
+
+
+def _path(name: str, version: str) -> str:
+    return f"tarballs/{name}-{version}.tar"

@@ -1,0 +1,204 @@
+"""Decides which releases of an upstream package the rules block, for every access path.
+
+This adds the facts that only rules need to a `KnownPackage`: imported advisories and licenses.
+
+A verdict holds while the rules, the imported advisories and its `dependencies` are unchanged, while
+the package's entry is fresh, and at most `until` the time that it states.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import partial
+
+from hexhub.derived.active_rules import ActiveRules
+from hexhub.derived.blocked_memo import BlockedMemo, next_expiry
+from hexhub.domain.catalog import advisories
+from hexhub.domain.rules import evaluation, license_rules
+from hexhub.domain.rules.known_package import KnownPackage
+from hexhub.domain.rules.release_rules import Blocked, RuleSet, Verdict
+from hexhub.errors import HubError
+from hexhub.formats import registry as wire
+from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.registry.verified_files import VerifiedFiles
+from hexhub.mirror.releases import upstream_licenses
+from hexhub.mirror.releases.upstream_licenses import Licenses, UpstreamLicenses
+
+OFF_LOOP_RELEASES = 100
+PROVISIONAL_FOR = timedelta(seconds=1)
+"""The lifetime of a verdict whose evidence can change without a change of any file."""
+
+
+@dataclass(frozen=True, slots=True)
+class PackageVerdicts:
+    """The blocked releases of a package.
+
+    `unchecked` has those that are blocked only by the license of a stand-in release, because `error`
+    prevented a download or none was allowed.
+    """
+
+    blocked: Blocked
+    unchecked: frozenset[str] = frozenset()
+    error: HubError | None = None
+    until: datetime | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseVerdict:
+    """If `is_unchecked`, a license rule blocks the release only because its license is unknown."""
+
+    verdict: Verdict
+    is_unchecked: bool = False
+    error: HubError | None = None
+    until: datetime | None = None
+
+
+class UpstreamVerdicts:
+    def __init__(
+        self,
+        upstream: Upstream,
+        files: VerifiedFiles,
+        licenses: UpstreamLicenses,
+        active_rules: ActiveRules,
+    ) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._licenses = licenses
+        self._active = active_rules
+        self._memo = BlockedMemo()
+
+    @property
+    def rules(self) -> RuleSet:
+        """The rules for this upstream's releases."""
+        return self._active.for_repository(self._upstream.name)
+
+    def dependencies(self, name: str, *, of_package: bool = False) -> list[str]:
+        """Return the paths whose invalidation ends the verdict of a release, or of all releases.
+
+        The entry's path also stands for the package's stored facts and its part of the lists.
+        """
+        paths = [f"packages/{name}"] if self.rules.needs_facts else []
+        return (
+            [*paths, f"tarballs/{name}"] if of_package and self.rules.asks_for_licenses else paths
+        )
+
+    def _until(
+        self, known: KnownPackage, cooldown: datetime | None, *, has_licenses: bool
+    ) -> datetime | None:
+        """`has_licenses` is false if a needed license is unknown, or came from the upstream's API."""
+        if not self.rules.rules or (known.is_settled and has_licenses):
+            return cooldown
+        soon = self._active.now() + PROVISIONAL_FOR
+        return min(soon, cooldown or soon)
+
+    def with_advisories(self, package: wire.RegistryPackage) -> wire.RegistryPackage:
+        """Add the imported advisories to an entry. Thread-safe."""
+        with self._files.index.store.view() as view:
+            package = replace(package, repository=self._upstream.name)
+            return advisories.with_local_advisories(view, package)
+
+    async def of_release(
+        self,
+        known: KnownPackage,
+        version: str,
+        *,
+        rules: RuleSet | None = None,
+        download: bool = True,
+    ) -> ReleaseVerdict:
+        """Evaluate one release with its own license. `rules` replaces the active ones."""
+        rules, name, release = rules or self.rules, known.name, known.releases.get(version)
+        package, error, has_licenses = None, None, True
+        if release is not None and rules.needs_facts:
+            package = known.flagged(version)
+            if rules.asks_for_advisories:
+                package = self.with_advisories(package)
+            if rules.needs_licenses(name, version):
+                has_licenses = release.licenses is not None
+                try:
+                    package = replace(package, licenses=await self._own(name, release, download))
+                except HubError as failure:
+                    error = failure
+        verdict = evaluation.verdict(rules, name, version, package, self._active.now())
+        is_unknown = package is not None and package.licenses is None
+        is_unchecked = is_unknown and _is_by_license(verdict)
+        until = self._until(known, verdict.until, has_licenses=has_licenses)
+        return ReleaseVerdict(verdict, is_unchecked, error if is_unchecked else None, until)
+
+    async def _own(self, name: str, release: wire.RegistryRelease, download: bool) -> Licenses:
+        if download or release.licenses is not None:
+            return await self._licenses.fetch(name, release)
+        return (await self._licenses.cached(name, [release])).get(release.version)
+
+    async def require_allowed(self, known: KnownPackage, version: str) -> ReleaseVerdict:
+        """Raise RefusedByRule, or the upstream's or storage's error if it would become a 403."""
+        found = await self.of_release(known, version)
+        if found.error is not None:
+            raise found.error
+        self._active.enforce(known.name, version, found.verdict)
+        return found
+
+    async def of_package(self, known: KnownPackage, *, download: bool = True) -> PackageVerdicts:
+        """Evaluate every release. At most the newest one's tarball is downloaded."""
+        rules, package = self.rules, known.entry
+        if package is None or not package.releases or not rules.rules:
+            return PackageVerdicts({})
+        own: Mapping[str, Licenses] = {}
+        fallback, error, guessed = None, None, frozenset[str]()
+        has_licenses = True
+        if unknown := _without_licenses(rules, package):
+            own = await self._licenses.cached(known.name, unknown)
+            unknown = [each for each in unknown if each.version not in own]
+        if unknown:
+            newest = upstream_licenses.newest(package)
+            newest = replace(newest, licenses=own.get(newest.version, newest.licenses))
+            has_licenses = newest.licenses is not None
+            try:
+                fallback = await self._own(known.name, newest, download)
+            except HubError as failure:
+                error = failure
+            if fallback is None and (error is not None or not download):
+                each_known = (own.get(one.version, one.licenses) for one in package.releases[::-1])
+                fallback = next((each for each in each_known if each is not None), None)
+                # Another release's license is a final answer if no retry can do better.
+                if fallback is None or not self._upstream.settings.offline:
+                    guessed = frozenset(each.version for each in unknown)
+        source = (known.revision, tuple(own.items()), fallback, self._active.changes)
+        build = partial(self._evaluate, rules, replace(package, licenses=fallback), own)
+        blocked = await self._memo.get((known.name, download), source, self._active.now(), build)
+        unchecked = frozenset(each for each in guessed if _is_by_license(blocked.get(each)))
+        until = self._until(known, next_expiry(blocked), has_licenses=has_licenses)
+        return PackageVerdicts(blocked, unchecked, error if unchecked else None, until)
+
+    async def _evaluate(
+        self, rules: RuleSet, package: wire.RegistryPackage, own: Mapping[str, Licenses]
+    ) -> Blocked:
+        now = self._active.now()
+
+        def evaluate() -> Blocked:
+            releases = tuple(
+                replace(each, licenses=own[each.version]) if each.version in own else each
+                for each in package.releases
+            )
+            facts = replace(package, releases=releases)
+            if rules.asks_for_advisories:
+                facts = self.with_advisories(facts)
+            return evaluation.blocked(rules, facts, now)
+
+        is_large = len(package.releases) > OFF_LOOP_RELEASES
+        return await self._files.on_thread(evaluate) if is_large else evaluate()
+
+
+def _without_licenses(rules: RuleSet, package: wire.RegistryPackage) -> list[wire.RegistryRelease]:
+    """Return the releases whose own license is unknown, if any of them needs one."""
+    if not rules.asks_for_licenses:
+        return []
+    unknown = [each for each in package.releases if each.licenses is None]
+    is_needed = any(rules.needs_licenses(package.name, each.version) for each in unknown)
+    return unknown if is_needed else []
+
+
+def _is_by_license(verdict: Verdict | None) -> bool:
+    rule = verdict.rule if verdict is not None and verdict.refused else None
+    return rule is not None and rule.kind == license_rules.KIND

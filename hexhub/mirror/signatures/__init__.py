@@ -1,0 +1,1 @@
+"""Verifies signed registry files, and reads and compares the signed lists."""

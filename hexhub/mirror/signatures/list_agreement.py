@@ -1,0 +1,58 @@
+"""Decides whether the signed lists can confirm a cached package in place of a revalidation.
+
+The lists show new and removed releases, retirements, and which releases have advisories. They do
+not show a further advisory or a replaced tarball, so they confirm no package where those can occur.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from hexhub.formats import registry as wire
+from hexhub.mirror.signatures.signed_lists import ListedPackage
+from hexhub.mirror.signatures.verification import REVERTIBLE
+
+CDN_LAG = timedelta(minutes=2)
+"""How long after a change the upstream may still serve the previous package file."""
+
+
+@dataclass(frozen=True, slots=True)
+class Agreement:
+    """The result of comparing a cached package with its list entries."""
+
+    differs: bool = False
+    settled_at: datetime | None = None
+    """The lists confirm a copy that was validated at or after this time; None if they never do."""
+
+    def confirms(self, checked_at: datetime) -> bool:
+        """Whether the lists confirm a copy that was last validated at `checked_at`."""
+        return self.settled_at is not None and checked_at >= self.settled_at
+
+
+DIFFERS = Agreement(differs=True)
+
+
+def compare(
+    package: wire.RegistryPackage, listed: ListedPackage | None, fetched_at: datetime
+) -> Agreement:
+    """Compare a package, which was downloaded at `fetched_at`, with its list entries."""
+    releases = package.releases
+    if listed is None or listed.versions ^ {each.version for each in releases}:
+        return DIFFERS
+    if listed.retired ^ {each.version for each in releases if each.retired}:
+        return DIFFERS
+    if listed.with_advisories - {each.version for each in releases if each.advisory_indexes}:
+        return DIFFERS
+    if package.advisories:
+        return Agreement()
+    # A release without a date was published no later than its package's last update or download.
+    latest = listed.updated_at or fetched_at
+    times = [_after(each.published_at or latest, REVERTIBLE) for each in releases]
+    if listed.updated_at is not None:
+        times.append(_after(listed.updated_at, CDN_LAG))
+    return Agreement(settled_at=max(times, default=None))
+
+
+def _after(time: datetime, delay: timedelta) -> datetime:
+    return min(time, datetime.max.replace(tzinfo=time.tzinfo) - delay) + delay

@@ -1,0 +1,1 @@
+"""Mirrors the builds of OTP, Elixir, Hex and rebar3."""

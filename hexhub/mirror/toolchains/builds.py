@@ -1,0 +1,164 @@
+"""Mirrors `builds/`: hex.pm's Elixir and OTP builds, used by setup-beam and version managers.
+
+Each folder has a list with the SHA-256 of every build. Branch builds are replaced daily under the
+same name, so each request compares the cached build with the list. Old builds have no checksum
+there, and are only checked to be complete archives.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gzip
+import io
+import re
+import zipfile
+import zlib
+from datetime import datetime, timedelta
+from functools import lru_cache
+
+from hexhub.errors import BadUpstreamResponse, NotFound
+from hexhub.formats import time_budgets
+from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult
+from hexhub.mirror.client.upstream import Fetched
+from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles
+from hexhub.mirror.signatures import verification
+from hexhub.schema import CachedFile
+
+LIST = "builds.txt"
+_PART = r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}"
+_FILE = re.compile(rf"(?:elixir|otp/{_PART}(?:/{_PART})?)/(?P<name>{_PART})")
+"""Matches `elixir/v1.18.4-otp-27.zip`, `otp/amd64/ubuntu-24.04/OTP-27.3.tar.gz` and lists."""
+ENDINGS = (".zip", ".tar.gz")
+_LINE = re.compile(r"[A-Za-z0-9][^\s<>]*\s+[0-9a-f]{7,64}(?:\s|$)")
+_SUM = re.compile("[0-9a-f]{64}")
+LIST_SIZE_MAX = 4 * 1024 * 1024
+BUILD_SIZE_MAX = 512 * 1024 * 1024
+UNPACKED_SIZE_MAX = 4 * BUILD_SIZE_MAX
+BUILD_WAIT_S = time_budgets.BUILDS.wait_s
+HOUR = timedelta(hours=1)
+
+
+async def get(files: VerifiedFiles, file: str) -> CacheResult:
+    """Return a file under `builds/`. Raises NotFound for an unlisted build."""
+    path = f"builds/{file}"
+    if _name(file) == LIST:
+        return await files.cache.get(path, LISTS)
+    try:
+        wanted = await _listed_checksum(files, file)
+    except NotFound:  # the build may be newer than the cached list
+        wanted = await _listed_checksum(files, file, files.cache.now() - REFETCH_INTERVAL)
+    row = files.index.get(path)
+    if row is not None and wanted not in (None, row.checksum):
+        files.cache.evict(path)
+    try:
+        return await files.cache.get(path, _build_policy(wanted))
+    except BadUpstreamResponse:
+        # The build may have been replaced since its list was cached.
+        current = await _listed_checksum(files, file, files.cache.now() - REFETCH_INTERVAL)
+        if current == wanted:
+            raise
+    files.cache.clear_failure(path)
+    return await files.cache.get(path, _build_policy(current))
+
+
+async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
+    """Return the cache policy of a file under `builds/`. Raises NotFound, BadUpstreamResponse."""
+    return LISTS if _name(file) == LIST else _build_policy(await _listed_checksum(files, file))
+
+
+def is_list(file: str) -> bool:
+    """Whether a file under `builds/` is a list of builds."""
+    return file.endswith(f"/{LIST}")
+
+
+def _name(file: str) -> str:
+    """Return the file name of a list or build. Raises NotFound for any other path."""
+    match = _FILE.fullmatch(file)
+    if match is None or not match["name"].endswith((LIST, *ENDINGS)):
+        raise NotFound
+    return match["name"]
+
+
+def _build_policy(wanted: bytes | None) -> CachePolicy:
+    """Return a cache policy that requires this SHA-256, if the list has one."""
+    if wanted is None:
+        return WITHOUT_CHECKSUM
+
+    async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+        if fetched.checksum != wanted:
+            raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
+
+    return CachePolicy(
+        site="builds", size_max=BUILD_SIZE_MAX, verify=verify, fresh=None, wait_s=BUILD_WAIT_S
+    )
+
+
+async def _listed_checksum(
+    files: VerifiedFiles, file: str, newer_than: datetime | None = None
+) -> bytes | None:
+    """Look up a build's SHA-256 in its folder's list. Raises NotFound, BadUpstreamResponse."""
+    folder, _, name = file.rpartition("/")
+    listed = await files.cache.get(f"builds/{folder}/{LIST}", LISTS, newer_than=newer_than)
+    body = await files.read(listed.row)
+    sums = await files.on_thread(lambda: _parse_checksums(body))
+    found = sums.get(name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1]))
+    if found is None:
+        raise NotFound
+    if found and not _SUM.fullmatch(found):
+        raise BadUpstreamResponse(f"builds/{file}: its checksum in the build list is malformed")
+    return bytes.fromhex(found) or None
+
+
+async def _verify_archive(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+    """Reject a truncated download or a captive portal's page."""
+    if not await asyncio.to_thread(_is_complete_archive, path, fetched):
+        raise BadUpstreamResponse(f"{path}: not a complete archive")
+
+
+def _is_complete_archive(path: str, fetched: Fetched) -> bool:
+    held = fetched.held
+    spooled = None if isinstance(held, bytes) or held.data is not None else held.path
+    with spooled.open("rb") if spooled else io.BytesIO(fetched.read()) as file:
+        if path.endswith(".zip"):
+            return zipfile.is_zipfile(file)  # the directory is at the end of the file
+        try:
+            with gzip.GzipFile(fileobj=file) as archive:
+                while archive.read(verification.PIECE):
+                    if archive.tell() > UNPACKED_SIZE_MAX:
+                        return False
+                return archive.tell() > 0
+        except (gzip.BadGzipFile, EOFError, zlib.error):
+            return False
+
+
+async def _verify_list(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+    if not await asyncio.to_thread(lambda: _parse_checksums(fetched.read())):
+        raise BadUpstreamResponse(f"{path}: not a list of builds")
+
+
+@lru_cache(maxsize=8)
+def _parse_checksums(body: bytes) -> dict[str, str]:
+    """Parse a build list into SHA-256 checksums by name. Malformed input gives an empty result.
+
+    Each line has a name, a commit, a time and a checksum. Older lines have an empty checksum.
+    """
+    try:
+        lines = [line for line in body.decode("ascii").splitlines() if line.strip()]
+    except UnicodeDecodeError:
+        return {}
+    if not all(_LINE.match(line) for line in lines):
+        return {}
+    return {name: rest[2] if len(rest) > 2 else "" for name, *rest in map(str.split, lines)}
+
+
+LISTS = CachePolicy(
+    site="builds", size_max=LIST_SIZE_MAX, verify=_verify_list, fresh=HOUR, stale=HOUR
+)
+WITHOUT_CHECKSUM = CachePolicy(
+    site="builds",
+    size_max=BUILD_SIZE_MAX,
+    verify=_verify_archive,
+    fresh=timedelta(days=1),  # only revalidation can reveal a replacement
+    stale=timedelta(days=1),
+    wait_s=BUILD_WAIT_S,
+)

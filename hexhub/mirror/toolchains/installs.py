@@ -1,0 +1,178 @@
+"""`installs/`: builds of Hex and rebar3 for `mix local.hex` and `mix local.rebar`.
+
+A list of builds and its signature are fetched together. A build is verified by its SHA-512 in the
+list. Older Mix versions verify the signature; Elixir 1.19 does not request it.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import hashlib
+import re
+from contextlib import suppress
+from datetime import datetime, timedelta
+
+from cachetools import LRUCache
+
+from hexhub.errors import BadUpstreamResponse, NotFound, Unavailable
+from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult
+from hexhub.mirror.client.upstream import Fetched, Site
+from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles
+from hexhub.schema import CachedFile
+
+OLD_LISTS = ("hex-1.x.csv", "rebar3-1.x.csv")
+NEW_LISTS = ("hex.csv", "rebar.csv")
+BUILD = re.compile(
+    r"(?P<elixir>[0-9]+\.[0-9]+\.[0-9]+(?:-[A-Za-z0-9.-]{1,32})?)/"
+    r"(?P<program>hex|rebar3)-(?P<version>[0-9]+\.[0-9]+\.[0-9]+(?:-(?!otp)[A-Za-z0-9.]{1,32})?)"
+    r"(?:-otp-(?P<otp>[0-9]+(?:\.[0-9]+)*))?(?P<ending>\.ez)?"
+)
+LIST_SIZE_MAX = 4 * 1024 * 1024
+BUILD_SIZE_MAX = 64 * 1024 * 1024
+HOUR = timedelta(hours=1)
+
+_known_digests: LRUCache[bytes, str] = LRUCache(1000)
+"""SHA-512 by SHA-256, which is the same for every mirror."""
+
+
+async def get(files: VerifiedFiles, file: str) -> CacheResult:
+    """Return a file under `installs/`. Raises NotFound for an unlisted build."""
+    if is_list(file):
+        return await _list(files, file.removesuffix(".signed"), file)
+    path, (policy, wanted) = f"installs/{file}", await _build_policy(files, file)
+    # The upstream rebuilds installers under the same name.
+    row = files.index.get(path)
+    if row is not None:
+        with suppress(Unavailable):  # the cache replaces a lost object
+            if await _digest(files, row) not in wanted and files.index.get(path) == row:
+                files.cache.evict(path)
+    try:
+        return await files.cache.get(path, policy)
+    except BadUpstreamResponse:
+        policy, current = await _build_policy(files, file, files.cache.now() - REFETCH_INTERVAL)
+        if current == wanted:
+            raise
+    files.cache.clear_failure(path)
+    return await files.cache.get(path, policy)
+
+
+def is_list(file: str) -> bool:
+    """Whether a file under `installs/` is a list of builds or its signature."""
+    return file.removesuffix(".signed") in (*OLD_LISTS, *NEW_LISTS)
+
+
+async def _digest(files: VerifiedFiles, row: CachedFile) -> str:
+    """Return the SHA-512 of a cached build. Raises Unavailable."""
+    digest = _known_digests.get(row.checksum)
+    if digest is None:
+        body = await files.read(row)
+        digest = await files.on_thread(lambda: hashlib.sha512(body).hexdigest())
+        _known_digests[row.checksum] = digest
+    return digest
+
+
+async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
+    """Return the cache policy of a file under `installs/`. Raises NotFound."""
+    if is_list(file):
+        rows, signature = _list_policies(file.removesuffix(".signed"))
+        return signature if file.endswith(".signed") else rows
+    return (await _build_policy(files, file))[0]
+
+
+async def _build_policy(
+    files: VerifiedFiles, file: str, newer_than: datetime | None = None
+) -> tuple[CachePolicy, set[str]]:
+    """Return the cache policy of a build and its listed SHA-512 checksums. Raises NotFound."""
+    match = BUILD.fullmatch(file)
+    if match is None:
+        raise NotFound
+    wanted = await _digests(files, match, newer_than)
+    if not wanted:
+        raise NotFound
+
+    async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+        body = await files.on_thread(fetched.read)
+        if hashlib.sha512(body).hexdigest() not in wanted:
+            raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
+
+    site: Site = "builds" if match["otp"] else "repo"
+    return CachePolicy(site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None), wanted
+
+
+def _list_policies(name: str) -> tuple[CachePolicy, CachePolicy]:
+    """Return the cache policies of a list and of its signature."""
+    site: Site = "builds" if name in NEW_LISTS else "repo"
+    return (
+        CachePolicy(site=site, size_max=LIST_SIZE_MAX, verify=_verify_list, fresh=HOUR, stale=HOUR),
+        CachePolicy(site=site, size_max=LIST_SIZE_MAX, verify=_verify_signature, fresh=HOUR),
+    )
+
+
+async def _list(
+    files: VerifiedFiles, name: str, wanted: str, newer_than: datetime | None = None
+) -> CacheResult:
+    rows, signature = _list_policies(name)
+    listed = await files.cache.get(f"installs/{name}", rows, newer_than=newer_than)
+    if wanted == name and listed.row.size == 0:
+        return listed  # an empty list has no signature
+    # The signature must be at least as new as the list, or Mix would reject the pair.
+    try:
+        signed = await files.cache.get(
+            f"installs/{name}.signed",
+            signature,
+            newer_than=listed.row.fetched_at - timedelta(microseconds=1),
+        )
+    except (NotFound, Unavailable):
+        if wanted in NEW_LISTS:
+            return listed  # A client that needs the signature fails when it requests that file.
+        raise
+    return listed if wanted == name else signed
+
+
+async def _verify_list(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+    """Validate a build list. An upstream hub without a mirror sends an empty one."""
+    if not fetched.size and (old is None or not old.size):
+        return
+    if not _rows(fetched.read()):
+        raise BadUpstreamResponse(f"{path}: not a list of builds")
+
+
+async def _verify_signature(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+    text = fetched.read()
+    try:
+        base64.b64decode(b"".join(text.split()), validate=True)
+    except binascii.Error:
+        raise BadUpstreamResponse(f"{path}: not a signature") from None
+    if not text.strip():
+        raise BadUpstreamResponse(f"{path}: empty")
+
+
+async def _digests(
+    files: VerifiedFiles, build: re.Match[str], newer_than: datetime | None
+) -> set[str]:
+    """Return the SHA-512 checksums listed for a build."""
+    if build["otp"]:
+        name = "hex.csv" if build["program"] == "hex" else "rebar.csv"
+    else:
+        name = f"{build['program']}-1.x.csv"
+    listed = await _list(files, name, name, newer_than)
+    return {
+        row[1].lower()
+        for row in _rows(await files.read(listed.row))
+        if row[0] == build["version"]
+        and row[2] == build["elixir"]
+        and (not build["otp"] or (len(row) > 3 and row[3] == build["otp"]))
+    }
+
+
+def _rows(body: bytes) -> list[list[str]]:
+    """Parse rows of version, SHA-512, Elixir version and optional OTP; empty if malformed."""
+    try:
+        rows = [
+            line.strip().split(",") for line in body.decode("ascii").splitlines() if line.strip()
+        ]
+    except UnicodeDecodeError:
+        return []
+    sound = all(len(row) >= 3 and re.fullmatch("[0-9a-fA-F]{128}", row[1]) for row in rows)
+    return rows if sound else []

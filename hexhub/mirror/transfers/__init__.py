@@ -1,0 +1,1 @@
+"""Imports files into the cache, and records the results of imports and prefetches."""

@@ -1,0 +1,238 @@
+"""Imports files that another hub exported. The result does not depend on the order of imports.
+
+Of two copies of a file, the one that the upstream confirmed later wins. The other still proves
+which releases and advisories once existed, and newer signed lists prove which releases were removed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime
+
+import msgspec
+
+from hexhub.domain.rules import release_facts
+from hexhub.domain.rules.known_package import EntryEvidence, State
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.formats import registry as wire, resource_path
+from hexhub.formats.registry_values import Contradiction
+from hexhub.mirror.cache.file_cache import CachePolicy
+from hexhub.mirror.client.upstream import Fetched
+from hexhub.mirror.registry import legacy_flags
+from hexhub.mirror.registry.upstream_removals import versions_of
+from hexhub.mirror.registry.verified_files import VerifiedFiles
+from hexhub.mirror.releases.release_status import ReleaseStatuses
+from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.signed_lists import SignedLists
+from hexhub.mirror.transfers.file_result import FileResult
+from hexhub.schema import CachedFile, ReleaseFacts, RetainedFlags
+
+LISTS = ("names", "versions")
+PACKAGES = "packages/"
+REMOVED = "the upstream removed it"
+
+
+class CacheImport:
+    def __init__(
+        self,
+        files: VerifiedFiles,
+        releases: ReleaseStatuses,
+        cache_policy: Callable[[str], Awaitable[CachePolicy]],
+    ) -> None:
+        self._files = files
+        self._copies = files.index
+        self._cache = files.cache
+        self._removals = files.removals
+        self._releases = releases
+        self._cache_policy = cache_policy
+        self._lock = asyncio.Lock()
+
+    async def add_file(
+        self, path: str, fetched: Fetched, at: datetime, since: datetime | None = None
+    ) -> FileResult:
+        """Verify and cache a file that the upstream last confirmed `at`, unless it is outdated.
+
+        `since` is when the exporting hub downloaded it. Raises NotFound, BadUpstreamResponse.
+        """
+        kind = await self._cache_policy(path)
+        async with self._lock:
+            if path.startswith(PACKAGES):
+                return await self._add_package(path, kind, fetched, at)
+            if path.startswith(("tarballs/", "docs/")):
+                return await self._add_archive(path, kind, fetched, at)
+            before = self._lists_validated_at()
+            if path in LISTS:
+                kind = replace(kind, verify=self._verify_list)
+            # The age of the list's content decides how long its retirements contradict an entry.
+            since = since if path == "versions" else None
+            result = await self._store_if_newer(path, kind, fetched, at, since)
+            # An export has `versions` last, so repeating an import completes an interrupted run.
+            if path == "versions" or self._lists_validated_at() != before:
+                await self._apply_lists()
+            return result
+
+    async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
+        """Ignore omitted releases, which `_apply_lists` dates by the export."""
+        await self._files.verify_list(path, fetched, old)
+
+    async def add_removal(self, name: str, version: str, at: datetime) -> bool:
+        """Record a removal that the exporting hub confirmed, unless the release is listed since."""
+        async with self._lock:
+            status = await self._releases.cached(name, version)
+            release = status.release
+            is_listed = release is not None and Contradiction.UNLISTED not in release.contradiction
+            if is_listed and status.as_of is not None and status.as_of >= at:
+                return False
+            self._removals.record([self._removals.new_record(name, version, at)])
+            return True
+
+    def add_facts(self, records: Iterable[ReleaseFacts]) -> None:
+        """Merge another hub's flags, listings and entry times. Other unsigned facts are ignored."""
+        store = self._files.facts.store
+        for each in records:
+            blank = store.blank(each.package, each.version)
+            flags = release_facts.bounded(each.flags)
+            theirs = msgspec.structs.replace(
+                blank, entry_at=each.entry_at, flags=flags, listing=each.listing
+            )
+            store.put([release_facts.merge(blank, theirs)])
+
+    async def _store_if_newer(
+        self,
+        path: str,
+        kind: CachePolicy,
+        fetched: Fetched,
+        at: datetime,
+        since: datetime | None = None,
+    ) -> FileResult:
+        old, expires = self._copies.get(path), kind.fresh is not None
+        if old is not None and expires and self._is_superseded(old, fetched, at):
+            when = self._cache.validated_at(old).isoformat(timespec="seconds")
+            return FileResult(path, "superseded", f"this hub has a newer copy, validated {when}")
+        row, stored = await self._cache.import_file(path, kind, fetched, at)
+        if not stored and (path in LISTS or path.startswith(PACKAGES)):
+            await self._files.payload(row)  # the upstream's key may have been rotated
+        if expires and (old is None or old != row or at > self._cache.validated_at(row)):
+            # `fetched_at` cannot order the copies: it is capped, in case this clock is behind.
+            fetched_at = min(since or at, at, self._cache.now())
+            self._copies.put(msgspec.structs.replace(row, fetched_at=fetched_at, validated_at=at))
+        return FileResult(path, "fetched" if stored else "had")
+
+    def _is_superseded(self, old: CachedFile, fetched: Fetched, at: datetime) -> bool:
+        ours = (self._cache.validated_at(old), old.checksum)
+        return old.checksum != fetched.checksum and (at, fetched.checksum) < ours
+
+    async def _add_package(
+        self, path: str, kind: CachePolicy, fetched: Fetched, at: datetime
+    ) -> FileResult:
+        files, name = self._files, path.removeprefix(PACKAGES)
+        package = await files.on_thread(lambda: files.unseal_package(fetched.read(), name))
+        new = EntryEvidence(package, fetched.checksum, at, at)
+        old, lists = self._copies.get(path), await self._lists()
+        before = await files.previous_entry(old)
+        if old is not None and self._is_superseded(old, fetched, at):
+            if before is not None:
+                await self._learn_from_superseded(old, new, before)
+            return await self._store_if_newer(path, kind, fetched, at)
+        if lists is not None and not self._record_unlisted(new, lists):
+            await self._removals.evict_package(name, lists.as_of)
+            return FileResult(path, "removed", REMOVED)
+
+        async def verify(
+            path: str, fetched: Fetched, old: CachedFile | None
+        ) -> RetainedFlags | None:
+            if before is not None:
+                _refuse_rollback(before, new, lists)
+            return await files.replace_entry(old, before, new, self._copies.tarballs(name))
+
+        result = await self._store_if_newer(path, replace(kind, verify=verify), fetched, at)
+        if files.facts.store.get(name).removals:  # a later validation can restore a release
+            await self._releases.cached_package(name)
+        return result
+
+    async def _learn_from_superseded(
+        self, row: CachedFile, older: EntryEvidence, cached: EntryEvidence
+    ) -> None:
+        """Record what the cached entry would have changed if it had arrived second."""
+        self._removals.record_missing(older, versions_of(cached.package), cached.at)
+        known = await self._files.facts.observe(row, [older, cached])
+        retained, current = legacy_flags.encode(known, cached.at), self._copies.get(row.path)
+        if retained is not None and current is not None and current.checksum == row.checksum:
+            self._copies.put(msgspec.structs.replace(current, retained=retained))
+
+    async def _add_archive(
+        self, path: str, kind: CachePolicy, fetched: Fetched, at: datetime
+    ) -> FileResult:
+        resource = resource_path.parse(path)
+        if resource is None:
+            raise NotFound
+        status = await self._releases.cached(resource.name, resource.version)
+        removal = self._removals.get(resource.name, resource.version)
+        if status.state is not State.REMOVED or removal is None:
+            return await self._store_if_newer(path, kind, fetched, at)
+        if resource.kind == "docs" or removal.checksum is None:
+            return FileResult(path, "removed", REMOVED)
+
+        async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+            if fetched.checksum != removal.checksum:
+                raise BadUpstreamResponse(f"{path}: its checksum differs from the signed registry")
+
+        # The hub would have retained this tarball if the exports had arrived in order.
+        await self._store_if_newer(path, replace(kind, verify=verify), fetched, at)
+        self._removals.mark_files(removal)
+        return FileResult(path, "removed", f"{REMOVED}; retained for lock files")
+
+    def _lists_validated_at(self) -> datetime | None:
+        rows = [row for path in LISTS if (row := self._copies.get(path))]
+        return min(map(self._cache.validated_at, rows)) if len(rows) == len(LISTS) else None
+
+    async def _lists(self) -> SignedLists | None:
+        lists, as_of = await self._files.cached_lists(), self._lists_validated_at()
+        return replace(lists, as_of=as_of) if lists and as_of else None
+
+    def _record_unlisted(self, entry: EntryEvidence, lists: SignedLists) -> bool:
+        """Record the releases that newer lists lack. Return False if they lack the package."""
+        if lists.as_of <= entry.at:
+            return True
+        try:
+            listed = lists.package(entry.package.name)
+        except BadUpstreamResponse:
+            return True  # the lists disagree, so they prove nothing
+        self._removals.record_missing(entry, listed.versions if listed else set(), lists.as_of)
+        return listed is not None
+
+    async def _apply_lists(self) -> None:
+        """Apply the removals that the lists prove to every older cached package."""
+        lists = await self._lists()
+        if lists is None:
+            return
+        async for (row,) in self._copies.batches(PACKAGES, 1):
+            if self._cache.validated_at(row) < lists.as_of:
+                name = row.path.removeprefix(PACKAGES)
+                unreadable = self._files.facts.evidence(row, wire.RegistryPackage(name, ""))
+                entry = await self._files.previous_entry(row) or unreadable
+                if not self._record_unlisted(entry, lists):
+                    await self._removals.evict_package(name, lists.as_of)
+
+
+def _refuse_rollback(
+    cached: EntryEvidence, entry: EntryEvidence, lists: SignedLists | None
+) -> None:
+    """Raise RolledBack for an apparent replay, unless the signed lists explain it.
+
+    The lists may come from a later export, so they need not match the entry exactly.
+    """
+    old, new = cached.package, entry.package
+    try:
+        verification.refuse_rollback(old, new, cached.at)
+    except verification.RolledBack:
+        with suppress(HubError):
+            if lists is not None and (listed := lists.package(new.name)) is not None:
+                before, after = versions_of(old), versions_of(new)
+                restored = after - before <= listed.versions or lists.as_of > entry.at
+                if restored and verification.explains_omissions(old, new, listed):
+                    return
+        raise
