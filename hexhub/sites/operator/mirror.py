@@ -221,10 +221,10 @@ async def list_rejected(call: Call) -> object:
 )
 async def stats(call: Call) -> object:
     """Return the cache size, request counts and upstream status."""
-    return statistics(require_mirror(call))
+    return await statistics(require_mirror(call))
 
 
-def statistics(mirror: Mirror) -> dict[str, object]:
+async def statistics(mirror: Mirror) -> dict[str, object]:
     """Summarize the cache contents and the mirror's counters."""
     counts: Counter[str] = Counter()
     sizes: Counter[str] = Counter()

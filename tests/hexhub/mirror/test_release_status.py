@@ -94,7 +94,7 @@ async def test_refusal_is_not_absence(pair, fault, only, lists_cached):
     pair.hub.clock.ahead += timedelta(minutes=5)
     answer = await gate(pair, "pine", "1.0.0")
     assert (answer.status, answer.value["outcome"]) == (503, "incomplete")
-    error = statistics(pair.hub.hub.mirror)["upstream"]["last_error"]
+    error = (await statistics(pair.hub.hub.mirror))["upstream"]["last_error"]
     assert (error is None) == bool(only)
 
 
