@@ -109,9 +109,8 @@ def _sites(config: Config) -> list[tuple[str, int]]:
     if config.docs_host is not None:
         host, port = _split_port(config.docs_host)
         sites.append((host, int(port or 443)))
-    for url in map(urlsplit, config.alternate_urls):
-        if url.scheme == "https":
-            sites.append((url.hostname or "", url.port or 443))
+    alternates = (url for url in map(urlsplit, config.alternate_urls) if url.scheme == "https")
+    sites += [(url.hostname or "", url.port or 443) for url in alternates]
     return list(dict.fromkeys(sites))
 
 
