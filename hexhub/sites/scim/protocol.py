@@ -113,8 +113,9 @@ class _Handler(ScimHandler):
         changes = [_members(each) for each in patch_op.operations or ()]
         if resource_type.name != "Group" or self.whole or None in changes:
             result = super().patch_resource(resource_type, resource_id, patch_op, conditions)
-            if added := [id for change in changes if change for id in change[0]]:
-                self.storage.confirm_members(resource_id, added)
+            reported = [id for each in patch_op.operations or () for id in _reported(each)]
+            if reported and resource_type.name == "Group":
+                self.storage.confirm_members(resource_id, reported)
             return result
         for change in changes:
             assert change is not None
@@ -131,8 +132,21 @@ def _members(operation: PatchOperation[Any]) -> tuple[list[str], list[str]] | No
     if path.lower() != "members" or operation.op == PatchOperation.Op.replace_:
         return None
     members = value if isinstance(value, list) else [value]
-    found_ids = [one.get("value") for one in members if isinstance(one, dict)]
-    ids = [id for id in found_ids if isinstance(id, str) and id]
+    ids = _ids(members)
     if len(ids) != len(members):
         return None
     return (ids, []) if operation.op == PatchOperation.Op.add else ([], ids)
+
+
+def _reported(operation: PatchOperation[Any]) -> list[str]:
+    """Return the IDs that an `add` or `replace` lists as members, with or without a path."""
+    values = {str(operation.path): operation.value} if operation.path else operation.value
+    if operation.op == PatchOperation.Op.remove or not isinstance(values, dict):
+        return []
+    members = next((value for name, value in values.items() if name.lower() == "members"), None)
+    return _ids(members if isinstance(members, list) else [members])
+
+
+def _ids(members: list[Any]) -> list[str]:
+    found = [one.get("value") for one in members if isinstance(one, dict)]
+    return [id for id in found if isinstance(id, str) and id]

@@ -153,7 +153,8 @@ async def test_removing_a_group_of_unknown_origin_retains_the_last_administrator
 
 
 @pytest.mark.parametrize(
-    "report", ["add", "add with a response", "put", "namesake", "unrelated patch"]
+    "report",
+    ["add", "add with a response", "replace", "no path", "put", "namesake", "unrelated patch"],
 )
 async def test_only_a_report_of_the_member_confirms_it(inherited, report):
     scim, id = inherited, row(inherited, ScimMember).user
@@ -161,6 +162,10 @@ async def test_only_a_report_of_the_member_confirms_it(inherited, report):
     if report.startswith("add"):
         query = "" if report == "add" else "?attributes=members"
         await scim.change(scim.staff + query, {"op": "add", "path": "members", "value": members})
+    elif report == "replace":
+        await scim.change(scim.staff, {"op": "replace", "path": "members", "value": members})
+    elif report == "no path":
+        await scim.change(scim.staff, {"op": "add", "value": {"members": members}})
     elif report == "put":
         await scim.ask(
             "PUT", scim.staff, {"schemas": [GROUP], "displayName": "staff", "members": members}
