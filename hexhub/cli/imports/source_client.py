@@ -256,7 +256,7 @@ class SourceClient:
 
     async def has_organization(self, name: str) -> bool:
         """Whether the API returns this organization, which requires a member's key."""
-        url = f"{self.place.api}/orgs/{_quoted(name)}"
+        url = f"{self.place.api_url}/orgs/{_quoted(name)}"
         status, body = await self._fetch(url, JSON_SIZE_MAX, accept="application/json")
         with suppress(ValueError, RecursionError, TypeError, KeyError):
             return status == 200 and bool(json.loads(body)["name"] == name)

@@ -307,3 +307,15 @@ async def test_releases_that_a_rule_of_the_source_hides_are_listed(
         where = ("--organization", "acme", "--repository", "cooled", "--no-owners")
         done, report = await other(*where, *other.key_file(mara.authorization))
     assert (done.code, set(report["differences"])) == (10, {"oak 2.0.0", "pine 1.0.0"})
+
+
+async def test_an_owning_organization_is_confirmed_outside_the_repository_url(two: Two) -> None:
+    await two.source.organization("growers", two.mara)
+    await two.node.hub.organization("growers", await two.node.hub.user("grower"))
+    await two.mara.publish(package("yew"))
+    await two.mara.put("/api/packages/yew/owners/growers", {"transfer": True})
+    key = two.key_file(two.mara.authorization)
+    done, _ = await two("--organization", "hexpm", "--package", "yew", *key)
+    assert done.code == 0, done
+    with two.node.hub.hub.store.view() as view:
+        assert [row.username for row in view.scan(Owner, "hexpm", "yew")] == ["growers"]
