@@ -118,6 +118,8 @@ async def change_membership(site: Site) -> None:
         async def join_as_replica(other: Site) -> None:
             admin = await other.hub.user("joiner", admin=True)
             value = target | {"replica": True, "discard": other.node.settings["NODE_NAME"]}
+            visitor = await other.hub.user("visitor")
+            await other.assert_refused("POST", "/api/cluster/join", value, visitor.authorization)
             join = other.api("POST", "/cluster/join", value, key=admin.authorization, writes=False)
             await reopening(other, join)
             await is_member(other)
@@ -126,6 +128,7 @@ async def change_membership(site: Site) -> None:
         await site.operator("POST", "/cluster/members/second/remove")
         third = await start("third")
         await join_as_replica(third)
+        await third.assert_refused("POST", "/api/cluster/leave", None)
         await third.api("POST", "/cluster/leave")
 
         fourth = await start("fourth")

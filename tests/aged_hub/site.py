@@ -30,6 +30,8 @@ T = TypeVar("T")
 CSRF = re.compile(r'name="csrf" value="([^"]+)"')
 ORG = f"/orgs/{aged.LARGE_ORG}"
 OLD = f"{aged.LARGE_ORG}/{aged.OLD_PACKAGE}"
+NODE_OPERATIONS = ("/cluster/", "/config/", "/secret/", "/storage/migration/", "/tables/")
+"""The leak test's single hub cannot complete all of these, so their refusals are checked here."""
 
 
 @dataclass(frozen=True)
@@ -87,6 +89,16 @@ class Site:
         ledger.covered.add(served.route)
         return result
 
+    async def assert_refused(self, method: str, path: str, value: object, *keys: str) -> None:
+        """Send a valid request anonymously, as an ordinary member, and with each of `keys`."""
+        # A former member needs `init`, and serves no clients until then.
+        statuses = (503,) if path.endswith("/cluster/init") else (401, 403)
+        for key in (None, aged.secret_of(aged.BUSY), *keys):
+            answer = await Person(self.hub, None, key).request(method, path, json=value)
+            shown = f"{method} {path}: {answer.status} {_summary(answer)}"
+            assert answer.status in statuses, shown
+            assert answer.value.keys() == {"status", "message"}, shown
+
     async def api(
         self,
         method: str,
@@ -116,6 +128,9 @@ class Site:
                 return Answer(response.status, response.headers.copy(), await response.read())
 
     async def operator(self, method: str, path: str, value: object = None, **expected: Any) -> Any:
+        if path.startswith(NODE_OPERATIONS):
+            without_admin_permission = aged.secret_of(aged.ADMIN)
+            await self.assert_refused(method, f"/api/admin{path}", value, without_admin_permission)
         answer = await self.checked(self.socket(method, path, value), **expected)
         is_json = answer.headers.get("Content-Type", "").startswith("application/json")
         return json.loads(answer.body) if is_json else answer.body

@@ -209,7 +209,7 @@ async def maintain(probe):
 
 
 async def refuse_node_operations(probe):
-    """Their controls need more nodes, a bucket or a restart, and run in tests/aged_hub."""
+    """These need more nodes, a bucket or a restart. tests/aged_hub pairs refusal and control."""
     member, target = (
         f"cluster/members/{probe.hub.hub.node.settings.name}",
         {"target": f"first@{probe.hub.url.removeprefix('http://')}"},
