@@ -367,6 +367,19 @@ def test_each_environment_with_its_own_config_path_gets_a_selector(laptop):
     laptop.assert_uses(HUB, "export MIX_ENV=prod", ["mix"])
 
 
+def test_a_custom_environment_gets_a_selector(laptop):
+    path = 'if(Mix.env() == :qa, do: "checks/all.exs", else: "config/#{Mix.env()}.exs")'
+    laptop.write("project/mix.exs", mix_file(f"{MIX_APP}, config_path: {path}"))
+    for name in ("config/dev", "config/staging", "config/runtime", "checks/all"):
+        laptop.write(f"project/{name}.exs", "import Config\n")
+
+    laptop.enter("project").set_up()
+
+    for environment in ("staging", "qa"):
+        laptop.assert_uses(HUB, f"export MIX_ENV={environment}", ["mix"])
+    assert (laptop.directory / "config/runtime.exs").read_text() == "import Config\n"
+
+
 def test_the_status_finds_a_private_package_wherever_rebar3_declares_it(laptop):
     laptop.enter(".").set_up()
     for term, is_private in {

@@ -42,8 +42,20 @@ computed_config_paths(File) ->
     Own = computed_config_path(File, Current),
     Own /= [] orelse fail("Cannot determine the config_path of ~ts. Check that mix can load this project.", [File]),
     Own ++ [Path || matches(code(File), "\\bconfig_path\\b"), matches(code(File), "Mix\\.env|MIX_ENV"),
-                    Environment <- ["dev", "test", "prod"] -- [Current],
+                    Environment <- environments(File, hd(Own)) -- [Current],
                     Path <- computed_config_path(File, Environment), filelib:is_regular(beside(File, Path))].
+
+%% Mix has no list of environments. A custom one appears in a condition, or has its own file.
+environments(File, ConfigPath) ->
+    Conditions =
+        case re:run(code(File), "(?|(?:\\(|== ):(\\w+)|:(\\w+) ->)", [global, {capture, [1], list}]) of
+            {match, Atoms} -> lists:append(Atoms);
+            nomatch -> []
+        end,
+    Siblings = filelib:wildcard("*.exs", filename:dirname(beside(File, ConfigPath))),
+    Names = lists:uniq(["dev", "test", "prod"] ++ Conditions ++ [filename:rootname(Name) || Name <- Siblings]),
+    %% A release evaluates its runtime configuration without mix, so a selector would fail there.
+    [Name || Name <- Names -- ["config", "mix"], not matches(utf8(Name), "runtime|releases|\\.")].
 
 literal_option(File, Name) ->
     case re:run(code(File), ["\\b", Name, ":\\s*\"([^\"#]+)\"\\s*[],#]"], [global, {capture, [1], binary}]) of
