@@ -33,19 +33,8 @@ from hexhub.sites.operator import shapes, standard_names
 JSON = "application/json"
 BYTES = "application/octet-stream"
 ECHOED_LENGTH_MAX = 255
-RESTRICTIONS = (
-    "org",
-    "repository",
-    "package",
-    "upstream",
-    "pattern",
-    "requirement",
-    "workflow",
-    "environment",
-    "expires_on",
-    "from",
-)
-"""Omitting one of these widens a change. `project` is absent, because the CLI sends it empty."""
+RESTRICTIONS = ("org", "repository", "package", "upstream", "pattern", "from")
+"""Omitting one of these changes other targets. `project` is absent: the CLI sends it empty."""
 _UNKNOWN_KEY = re.compile(r"Invalid enum value (.+) - at `key`")
 
 T = TypeVar("T")

@@ -84,8 +84,6 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
         ("/admin/hooks?org=", {"url": "http://127.0.0.1/hook"}, 400, "org is empty"),
         ("/admin/retention/acme/run?package=", {}, 400, "package is empty"),
         ("/admin/import/owner?repository=", {}, 400, "repository is empty"),
-        ("/admin/rules", {"kind": "allow", "pattern": "a", "requirement": ""}, 422, "is empty"),
-        ("/admin/publishers/acme/core", {"workflow": ""}, 422, "is empty"),
     ):
         response = await root.post(f"/api{path}", body)
         assert (response.status, named in response.body.decode()) == (status, True), response
@@ -105,3 +103,11 @@ async def test_an_empty_org_creates_no_hub_wide_webhook(tmp_path):
         refused = await node("hook", "add", "http://127.0.0.1/hook", "--org", "")
         assert (refused.code, "must not be empty" in refused.err) == (2, True)
         assert (await node("hook", "list", "--json")).out.strip() == "[]"
+
+
+async def test_an_empty_condition_still_counts_as_omitted(tmp_path):
+    async with operated(tmp_path) as node:
+        assert (await node("rules", "deny", "pine", "--version", "")).code == 0
+        assert node.hub.hub.registry.filtered.rules.for_repository("hexpm").decisive(
+            "pine", "1.0.0"
+        )
