@@ -160,7 +160,7 @@ async def test_eviction_invalidates_only_its_own_rows_and_responses(both):
     assert (paths(both.public), paths(both.vendor)) == (["names", "versions"], PATHS)
     assert invalidated == []
     both.vendor.mirrored.evict(TARBALL)
-    assert set(invalidated) == {f"~acme/{TARBALL}"}
+    assert set(invalidated) == {f"~acme/{TARBALL}", "~acme/tarballs/pine"}
 
 
 async def test_removal_affects_only_its_upstream(both):

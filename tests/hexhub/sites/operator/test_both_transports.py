@@ -107,7 +107,8 @@ async def test_an_empty_org_creates_no_hub_wide_webhook(tmp_path):
 
 async def test_an_empty_condition_still_counts_as_omitted(tmp_path):
     async with operated(tmp_path) as node:
-        assert (await node("rules", "deny", "pine", "--version", "")).code == 0
-        assert node.hub.hub.registry.filtered.rules.for_repository("hexpm").decisive(
-            "pine", "1.0.0"
-        )
+        await node.hub.organization("acme", await node.hub.user("mara"))
+        await node("issuer", "add", "ci", node.hub.url, "--kind", "github")
+        options = ("--issuer=ci", "--claim=repository=a/b", "--workflow=a.yml", "--environment=")
+        added = await node("publisher", "add", "acme/core", *options)
+        assert added.code == 0, added
