@@ -83,6 +83,11 @@ class UpstreamSettings:
     allowed: Callable[[str], bool] | None = None
     """Restricts the IP addresses of the upstream and its redirects."""
 
+    @property
+    def is_hub(self) -> bool:
+        """Whether the public upstream has the URL of another hub's merged repository."""
+        return self.name == PUBLIC and self.urls["repo"].endswith("/repo")
+
     def credentials(self, site: Site) -> dict[str, str]:
         """Return a site's authorization headers; empty unless it has the repository's origin."""
         if (

@@ -223,7 +223,7 @@ class ReleaseStatuses:
             is_current = True
         except (NotFound, BadUpstreamResponse):
             if self._upstream.name == PUBLIC:
-                is_listless = await self.has_no_lists()
+                is_listless = await self._needs_no_lists()
             else:  # a vendor refuses its missing lists with any status
                 is_listless = self._files.index.get("versions") is None
         except HubError:
@@ -246,12 +246,16 @@ class ReleaseStatuses:
             if copy.state != "stale":
                 return None if name in names else self._cache.validated_at(copy.row)
         except NotFound:
-            if await self.has_no_lists():
+            if await self._needs_no_lists():
                 return self._cache.now()
         except (HubError, TimeoutError):
             pass
         self._lists_failed_at = self._cache.now()
         return None
+
+    async def _needs_no_lists(self) -> bool:
+        """A hub always has lists, but returns 404 for them if the API key is missing or wrong."""
+        return not self._upstream.settings.is_hub and await self.has_no_lists()
 
     async def has_no_lists(self) -> bool:
         """Whether the upstream lacks a list, as opposed to denying access to it."""

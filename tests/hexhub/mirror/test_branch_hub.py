@@ -45,6 +45,15 @@ async def test_no_threshold_passes_a_release_that_the_central_hub_blocks(world, 
     assert found == {"passed"}
 
 
+@pytest.mark.parametrize("anonymous_read", ["mirror", "false"])
+async def test_lists_that_need_a_key_prove_no_absence(world, anonymous_read):
+    world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
+    central = await world.start("closed", anonymous_read=anonymous_read)
+    await add_rules(central, "advisory high")
+    branch = await world.start_branch(central, "keyless")
+    assert await gate(branch.hub.nobody, "oak", "1.0.0") == {"incomplete"}
+
+
 async def test_a_list_of_only_hosted_packages_proves_no_absence(world):
     world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
     world.upstream.statuses = dict.fromkeys(LISTS, 403)
