@@ -65,16 +65,27 @@ class UpstreamRemovals:
 
     def disputed_state(self, name: str, version: str) -> State | None:
         """Return the state of a cached release that the upstream stopped serving, or else None."""
-        row, dispute = self._copies.get(f"packages/{name}"), self._disputes.get(name)
-        if row is None or dispute is None or version in dispute.served:
-            return None
-        if self._mirrored.checked_at(row) > dispute.checked_at:
+        dispute = self._current_dispute(name)
+        if dispute is None or version in dispute.served:
             return None
         return State.CONTRADICTED if version in dispute.listed else State.UNDETERMINED
 
+    def contradicted_versions(self, name: str) -> Set[str]:
+        """Return the versions that the upstream lists, but stopped serving in the entry."""
+        dispute = self._current_dispute(name)
+        return frozenset() if dispute is None else dispute.listed - dispute.served
+
+    def _current_dispute(self, name: str) -> _Dispute | None:
+        row, dispute = self._copies.get(f"packages/{name}"), self._disputes.get(name)
+        if row is None or dispute is None or self._mirrored.checked_at(row) > dispute.checked_at:
+            return None
+        return dispute
+
     async def _dispute(self, name: str, served: Set[str]) -> ListedPackage | None:
         """Note that the upstream serves only these versions, and return its list entries."""
-        self._note_served(name, served, None)
+        # A repeated response must not suspend a contradiction while the lists are fetched.
+        if (known := self._current_dispute(name)) is None or known.served != served:
+            self._note_served(name, served, None)
         listed = await self._listed(name)
         self._note_served(name, served, listed)
         return listed
@@ -83,6 +94,7 @@ class UpstreamRemovals:
         if (row := self._copies.get(f"packages/{name}")) is not None:
             checked_at = self._mirrored.checked_at(row)
             self._disputes[name] = _Dispute(checked_at, served, _versions(listed))
+            self._copies.invalidate(row.path)  # verdicts depend on disputes
 
     async def refuse_replay(self, before: EntryEvidence | None, new: wire.RegistryPackage) -> None:
         """Raise RolledBack if `new` may be outdated, unless the signed lists support it.

@@ -8,7 +8,7 @@ the package's entry is fresh, and at most `until` the time that it states.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -88,10 +88,17 @@ class UpstreamVerdicts:
         self, known: KnownPackage, cooldown: datetime | None, *, has_licenses: bool
     ) -> datetime | None:
         """`has_licenses` is false if a needed license is unknown, or came from the upstream's API."""
-        if not self.rules.rules or (known.is_settled and has_licenses):
+        is_settled = known.is_settled and not self._blocked_upstream(known)
+        if not self.rules.rules or (is_settled and has_licenses):
             return cooldown
         soon = self._active.now() + PROVISIONAL_FOR
         return min(soon, cooldown or soon)
+
+    def _blocked_upstream(self, known: KnownPackage) -> Set[str]:
+        """Return the cached releases that an upstream hub now blocks, which hides their new facts."""
+        if not self._upstream.settings.is_hub:
+            return frozenset()
+        return self._files.removals.contradicted_versions(known.name) & known.releases.keys()
 
     def with_advisories(self, package: wire.RegistryPackage) -> wire.RegistryPackage:
         """Add the imported advisories to an entry. Thread-safe."""
@@ -121,6 +128,8 @@ class UpstreamVerdicts:
                 except HubError as failure:
                     error = failure
         verdict = evaluation.verdict(rules, name, version, package, self._active.now())
+        if not verdict.refused and version in self._blocked_upstream(known):
+            verdict = evaluation.verdict(rules, name, version, None, self._active.now())
         is_unknown = package is not None and package.licenses is None
         is_unchecked = is_unknown and _is_by_license(verdict)
         until = self._until(known, verdict.until, has_licenses=has_licenses)
@@ -168,6 +177,12 @@ class UpstreamVerdicts:
         build = partial(self._evaluate, rules, replace(package, licenses=fallback), own)
         blocked = await self._memo.get((known.name, download), source, self._active.now(), build)
         unchecked = frozenset(each for each in guessed if _is_by_license(blocked.get(each)))
+        if outdated := self._blocked_upstream(known) - blocked.keys():
+            blocked = dict(blocked)
+            for version in sorted(outdated):
+                verdict = evaluation.verdict(rules, known.name, version, None, self._active.now())
+                if verdict.refused:
+                    blocked[version] = verdict
         until = self._until(known, next_expiry(blocked), has_licenses=has_licenses)
         return PackageVerdicts(blocked, unchecked, error if unchecked else None, until)
 

@@ -8,7 +8,7 @@ from aiohttp.web import Response
 
 from hexhub.formats.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
-from tests.hexhub.mirror.release_checks import add_rules, gate, open_world
+from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, releases
 from tests.hexhub.mirror.test_release_states import MANUAL
 from tests.support.hex_upstream import LISTS
 from tests.support.locks import mix_lock
@@ -52,6 +52,31 @@ async def test_lists_that_need_a_key_prove_no_absence(world, anonymous_read):
     await add_rules(central, "advisory high")
     branch = await world.start_branch(central, "keyless")
     assert await gate(branch.hub.nobody, "oak", "1.0.0") == {"incomplete"}
+
+
+@pytest.mark.parametrize("versions", [["1.1.0"], ["1.0.0", "1.1.0"]], ids="+".join)
+@pytest.mark.parametrize("rule", ["advisory high", "retired"])
+async def test_the_same_rule_blocks_a_release_that_the_branch_has_cached(world, rule, versions):
+    user = world.branch.hub.nobody
+
+    async def observe():
+        await world.advance(minutes=5)
+        tarball = await user.get("/repo/tarballs/oak-1.1.0.tar")
+        return tarball.status, "1.1.0" in await releases(user, "/repo/packages/oak")
+
+    for version in versions if rule != "retired" else ():
+        world.upstream.set_advisories("oak", version, Severity.LOW)
+    for node in (world.central, world.branch):
+        await add_rules(node, rule)
+    assert await observe() == (200, True)
+    for version in versions:  # the lists show neither change
+        if rule == "retired":
+            world.upstream.retire("oak", version)
+        else:
+            world.upstream.set_advisories("oak", version, Severity.LOW, Severity.CRITICAL)
+    assert await observe() == (403, False)
+    await add_rules(world.branch, "allow oak")
+    assert (await user.get("/repo/tarballs/oak-1.1.0.tar")).status == 200
 
 
 async def test_a_list_of_only_hosted_packages_proves_no_absence(world):
