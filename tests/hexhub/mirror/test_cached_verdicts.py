@@ -31,6 +31,7 @@ import pathlib, time
 real, offset = time.time, pathlib.Path(__file__).with_name("offset")
 time.time = lambda: real() + float(offset.read_text())
 """
+BYSTANDERS = {"/repo": "public_bystander", "/repos/acme": "private_bystander"}
 EVENTS = []
 
 
@@ -94,6 +95,9 @@ class Scene:
 
     async def assert_changed(self, seconds):
         await (self.wait(seconds) if seconds else self.synchronize())
+        # A grant lasts a minute. Without a new one, the first request could not be a cache hit.
+        for _ in range(2):
+            await self.clients[0].get(f"{self.base}/packages/{BYSTANDERS[self.base]}")
         found, expected = [await self.observe(each) for each in self.clients]
         assert found == expected != self.before, self.name
 
@@ -293,6 +297,9 @@ async def test_a_cached_response_changes_with_its_verdict(tmp_path, monkeypatch,
             await author.hub.organization("acme", author)
             for repository in ("hexpm", "acme"):
                 await add_rules(author, rule, repository=repository)
+        for repository, name in zip(("hexpm", "acme"), BYSTANDERS.values(), strict=True):
+            assert (await authors[0].publish(package(name), repository=repository)).status == 201
+            await add_rules(authors[0], f"allow {name}", repository=repository)
         clients = [Person(nodes[-2].hub, "mara", authors[0].authorization), authors[1]]
 
         for each in events:
