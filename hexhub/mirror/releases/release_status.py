@@ -18,7 +18,7 @@ from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
-from hexhub.formats import registry as wire
+from hexhub.formats import registry as wire, resource_path
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.client.upstream import AccessDenied, Fetched, Upstream
 from hexhub.mirror.registry.list_poller import ListPoller
@@ -161,6 +161,8 @@ class ReleaseStatuses:
             pass
         found = self._status(known or await self._files.facts.read(name, None), version)
         disputed = self._files.removals.disputed_state(name, version)
+        if stale and self._upstream.settings.is_hub and not self._files.index.get("versions"):
+            disputed = State.UNDETERMINED  # only the lists distinguish a block from an outage
         if found.state is State.PRESENT and disputed is not None:
             return ReleaseStatus(disputed, found.known)
         if found.state is State.UNDETERMINED and absent_at is not None:
@@ -234,7 +236,20 @@ class ReleaseStatuses:
             copy, known = await self.package(name, newer_than=row.fetched_at)
         # A list without the package proves nothing: a hub in an outage may list only its own.
         is_proof = copy.state != "stale" and (is_listless or (is_current and bool(known.listed)))
+        is_missing = known.state(version) is State.UNDETERMINED
+        if is_proof and is_missing and self._upstream.settings.is_hub:
+            is_proof = await self._hub_lacks_tarball(f"tarballs/{name}-{version}.tar")
         return copy, known, known.as_of if is_proof else None
+
+    async def _hub_lacks_tarball(self, path: str) -> bool:
+        """A hub's lists omit denied releases and, offline, uncached ones. Those never return 404."""
+        if resource_path.parse(path) is None:
+            return True
+        try:
+            await self._upstream.fetch("repo", path, _discard, size_max=0, etag="*")
+        except HubError as error:
+            return isinstance(error, NotFound) and not isinstance(error, AccessDenied)
+        return False
 
     async def _confirm_absence(self, name: str) -> datetime | None:
         """Return when the upstream confirmed that it has no such package, or None.

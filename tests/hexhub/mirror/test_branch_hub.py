@@ -6,6 +6,8 @@ from datetime import timedelta
 import pytest
 from aiohttp.web import Response
 
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.operations import mirror_settings
 from hexhub.formats.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, releases
@@ -77,6 +79,28 @@ async def test_the_same_rule_blocks_a_release_that_the_branch_has_cached(world, 
     assert await observe() == (403, False)
     await add_rules(world.branch, "allow oak")
     assert (await user.get("/repo/tarballs/oak-1.1.0.tar")).status == 200
+
+
+async def test_a_refused_entry_does_not_pass_without_the_lists(world):
+    central = await world.start("closed", anonymous_read="mirror")
+    await add_rules(central, "advisory high")
+    user = (await world.start_branch(central, "keyless")).hub.nobody
+    assert await gate(user, "oak", "1.0.0") == {"passed"}
+    for version in ("1.0.0", "1.1.0"):
+        world.upstream.set_advisories("oak", version, Severity.CRITICAL)
+    await world.advance(minutes=5)
+    assert await gate(user, "oak", "1.0.0") == {"incomplete"}
+
+
+@pytest.mark.parametrize("rules", [[], ["advisory high"]], ids=["no rules", "rules"])
+async def test_the_lists_of_a_paused_hub_prove_no_absence(world, rules):
+    world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
+    await add_rules(world.central, *rules)
+    assert (await world.central("mirror", "add", "oak")).code == 0
+    hub, paused = world.central.hub.hub, mirror_settings.MirrorSettings(paused=True)
+    await hub.store.transact(mirror_settings.put, OPERATOR, paused, hub.now())
+    for version, expected in (("1.0.0", "incomplete"), ("1.1.0", "passed"), ("9.0.0", "unknown")):
+        assert await gate(world.branch.hub.nobody, "oak", version) == {expected}
 
 
 async def test_a_list_of_only_hosted_packages_proves_no_absence(world):

@@ -246,7 +246,8 @@ async def test_the_rules_of_a_central_hub_reach_a_branch(tmp_path, cached):
                 assert ("contradicted" if is_listed else "removed") in found, name
                 assert status == 200, name
             else:
-                assert (found, status) == ({"contradicted" if is_listed else "unknown"}, 404), name
+                expected = "contradicted" if is_listed else "incomplete"
+                assert (found, status) == ({expected}, 404), name
             assert await gate(user, name, "1.0.0") == {"passed"}, name
             assert (await user.get(f"/repo/tarballs/{name}-1.0.0.tar")).status == 200, name
 
