@@ -41,6 +41,7 @@ from hexhub.mirror.releases.search import UpstreamSearch
 from hexhub.mirror.releases.tarball_downloads import TarballDownloads
 from hexhub.mirror.releases.upstream_licenses import UpstreamLicenses
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
+from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.mirror.toolchains import builds, installs
 from hexhub.mirror.transfers.cache_import import CacheImport
@@ -94,9 +95,15 @@ class Mirror:
         self.names = PrivateNames(upstream, files)
         self.poller = ListPoller(upstream, files)
         self.refresher = PackageRefresher(files, self.poller, self.names.require_public)
-        self.releases = ReleaseStatuses(upstream, files, self.poller, self.names, active_rules)
+        # A hub signs its merged repository itself, so hex.pm's key identifies a plain mirror.
+        is_hub = upstream.settings.has_hub_url and public_key != verification.hexpm_key()
+        self.releases = ReleaseStatuses(
+            upstream, files, self.poller, self.names, active_rules, is_hub=is_hub
+        )
         self.licenses = UpstreamLicenses(files, self.names)
-        self.verdicts = UpstreamVerdicts(upstream, files, self.licenses, active_rules)
+        self.verdicts = UpstreamVerdicts(
+            upstream, files, self.licenses, active_rules, is_hub=is_hub
+        )
         self.search = UpstreamSearch(upstream, files, self.names)
         self.offline = OfflineRegistry(upstream, files, self.names)
         self.imports = CacheImport(files, self.releases, self.cache_policy)

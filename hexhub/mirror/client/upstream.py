@@ -84,7 +84,7 @@ class UpstreamSettings:
     """Restricts the IP addresses of the upstream and its redirects."""
 
     @property
-    def is_hub(self) -> bool:
+    def has_hub_url(self) -> bool:
         """Whether the public upstream has the URL of another hub's merged repository."""
         return self.name == PUBLIC and self.urls["repo"].endswith("/repo")
 

@@ -56,8 +56,11 @@ class ReleaseStatuses:
         poller: ListPoller,
         names: PrivateNames,
         rules: ActiveRules,
+        *,
+        is_hub: bool,
     ) -> None:
         self._upstream = upstream
+        self._is_hub = is_hub
         self._files = files
         self._cache = files.cache
         self._poller = poller
@@ -161,7 +164,7 @@ class ReleaseStatuses:
             pass
         found = self._status(known or await self._files.facts.read(name, None), version)
         disputed = self._files.removals.disputed_state(name, version)
-        if stale and self._upstream.settings.is_hub and not self._files.index.get("versions"):
+        if stale and self._is_hub and not self._files.index.get("versions"):
             disputed = State.UNDETERMINED  # only the lists distinguish a block from an outage
         if found.state is State.PRESENT and disputed is not None:
             return ReleaseStatus(disputed, found.known)
@@ -237,7 +240,7 @@ class ReleaseStatuses:
         # A list without the package proves nothing: a hub in an outage may list only its own.
         is_proof = copy.state != "stale" and (is_listless or (is_current and bool(known.listed)))
         is_missing = known.state(version) is State.UNDETERMINED
-        if is_proof and is_missing and self._upstream.settings.is_hub:
+        if is_proof and is_missing and self._is_hub:
             is_proof = await self._hub_lacks_tarball(f"tarballs/{name}-{version}.tar")
         return copy, known, known.as_of if is_proof else None
 
@@ -270,7 +273,7 @@ class ReleaseStatuses:
 
     async def _needs_no_lists(self) -> bool:
         """A hub always has lists, but returns 404 for them if the API key is missing or wrong."""
-        return not self._upstream.settings.is_hub and await self.has_no_lists()
+        return not self._is_hub and await self.has_no_lists()
 
     async def has_no_lists(self) -> bool:
         """Whether the upstream lacks a list, as opposed to denying access to it."""

@@ -62,8 +62,11 @@ class UpstreamVerdicts:
         files: VerifiedFiles,
         licenses: UpstreamLicenses,
         active_rules: ActiveRules,
+        *,
+        is_hub: bool,
     ) -> None:
         self._upstream = upstream
+        self._is_hub = is_hub
         self._files = files
         self._licenses = licenses
         self._active = active_rules
@@ -96,7 +99,7 @@ class UpstreamVerdicts:
 
     def _blocked_upstream(self, known: KnownPackage) -> Set[str]:
         """Return the cached releases that an upstream hub now blocks, which hides their new facts."""
-        if not self._upstream.settings.is_hub:
+        if not self._is_hub:
             return frozenset()
         return self._files.removals.contradicted_versions(known.name) & known.releases.keys()
 

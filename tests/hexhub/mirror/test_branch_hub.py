@@ -10,10 +10,12 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
 from hexhub.formats.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
+from hexhub.mirror.signatures import verification
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, releases
 from tests.hexhub.mirror.test_release_states import MANUAL
 from tests.support.hex_upstream import LISTS
 from tests.support.locks import mix_lock
+from tests.support.source_registry import KEY
 
 
 @pytest.fixture
@@ -101,6 +103,21 @@ async def test_the_lists_of_a_paused_hub_prove_no_absence(world, rules):
     await hub.store.transact(mirror_settings.put, OPERATOR, paused, hub.now())
     for version, expected in (("1.0.0", "incomplete"), ("1.1.0", "passed"), ("9.0.0", "unknown")):
         assert await gate(world.branch.hub.nobody, "oak", version) == {expected}
+
+
+async def test_a_plain_mirror_at_the_url_of_a_hub_is_not_a_hub(world, monkeypatch):
+    upstream = world.upstream
+    monkeypatch.setattr(verification, "hexpm_key", KEY.public_key)
+    upstream.files = {f"/repo{path}": body for path, body in upstream.files.items()}
+    upstream.statuses["/repo/tarballs/oak-9.0.0.tar"] = 403  # as an object store does
+    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo")
+    await add_rules(node, "retired")
+    path, user = "/repo/tarballs/oak-1.0.0.tar", node.hub.nobody
+    assert (await user.get(path)).status == 200
+    missing = await gate(user, "oak", "9.0.0")
+    upstream.statuses["/repo/packages/oak"] = 403
+    await world.advance(hours=2)
+    assert (missing, (await user.get(path)).status) == ({"unknown"}, 200)
 
 
 async def test_a_list_of_only_hosted_packages_proves_no_absence(world):
