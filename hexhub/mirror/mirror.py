@@ -115,7 +115,9 @@ class Mirror:
         self.can_download: Callable[[str], Awaitable[bool]] | None = None
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
         self._storage = storage
-        self._tarballs = TarballDownloads(files, self.names, self.releases, self.verdicts)
+        self._tarballs = TarballDownloads(
+            files, self.names, self.releases, self.verdicts, is_hub=is_hub
+        )
 
     @property
     def rules(self) -> RuleSet:

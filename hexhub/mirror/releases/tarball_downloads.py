@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hexhub.domain.rules.known_package import KnownPackage
-from hexhub.errors import BadUpstreamResponse, NotFound, NotLicensed
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of
@@ -38,7 +39,10 @@ class TarballDownloads:
         names: PrivateNames,
         releases: ReleaseStatuses,
         verdicts: UpstreamVerdicts,
+        *,
+        is_hub: bool,
     ) -> None:
+        self._is_hub = is_hub
         self._index = files.index
         self._cache = files.cache
         self._names = names
@@ -60,6 +64,10 @@ class TarballDownloads:
         elif not rules.needs_facts:
             return ResolvedRelease(KnownPackage(name), version)
         elif cached.removed_at is not None:
+            if self._is_hub:
+                # A hub's block can end, and a client with a lock file may request only tarballs.
+                with suppress(HubError):
+                    await self._releases.package(name)
             known = await self._releases.cached_package(name)  # its package may no longer exist
             if version not in known.releases:
                 return ResolvedRelease(known, version)

@@ -11,7 +11,7 @@ from hexhub.domain.operations import mirror_settings
 from hexhub.formats.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.signatures import verification
-from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, releases
+from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
 from tests.hexhub.mirror.test_release_states import MANUAL
 from tests.support.hex_upstream import LISTS
 from tests.support.locks import mix_lock
@@ -118,6 +118,25 @@ async def test_a_plain_mirror_at_the_url_of_a_hub_is_not_a_hub(world, monkeypatc
     upstream.statuses["/repo/packages/oak"] = 403
     await world.advance(hours=2)
     assert (missing, (await user.get(path)).status) == ({"unknown"}, 200)
+
+
+@pytest.mark.parametrize("rule", ["deny oak == 1.0.0", "deny oak"])
+async def test_a_lifted_block_reaches_a_client_that_requests_only_tarballs(world, rule):
+    async def download():
+        await world.advance(minutes=5)
+        await poll(world.branch)
+        return (await world.branch.hub.nobody.get("/repo/tarballs/oak-1.0.0.tar")).status
+
+    await add_rules(world.branch, "advisory high")
+    assert await download() == 200
+    await add_rules(world.central, rule)
+    await download()
+    assert await gate(world.branch.hub.nobody, "oak", "1.0.0") == {"removed"}
+    await world.advance(days=2)
+    assert await download() == 403
+    done = await world.central("rules", "remove", rule)
+    assert done.code == 0, done
+    assert await download() == 200
 
 
 async def test_a_list_of_only_hosted_packages_proves_no_absence(world):
