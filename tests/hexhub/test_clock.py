@@ -36,6 +36,7 @@ PATCHED_CONSTANTS = {
     # HTTP connections outlive a hub, and reader processes share their limits.
     "bodies.BODY_S",
     "bodies.STALL_S",
+    "pending_misses.WAIT_S",
     "sendfile.STALL_S",
     "server.HEAD_S",
     "server.KEEPALIVE_S",

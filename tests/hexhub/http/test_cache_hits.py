@@ -205,7 +205,8 @@ async def test_a_mirrored_file_is_cached_while_it_is_fresh(tmp_path, upstream_ke
 
 async def test_publishing_a_name_invalidates_its_capitalized_upstream_namesake(owner):
     hub = owner.hub.hub
-    stamp = repo_mirror._stamp(SimpleNamespace(hub=hub), "Pine", "packages/Pine")
+    mirror = SimpleNamespace(cached=SimpleNamespace(key=str))
+    stamp = repo_mirror._stamp(SimpleNamespace(hub=hub), mirror, "Pine", "packages/Pine")
     assert hub.topics.is_current(stamp)
     package = tarball("pine", "1.0.0", {"a": b"x"})
     await owner.request("POST", "/api/repos/acme/publish", data=package)

@@ -121,6 +121,8 @@ NOT_CHANGES = {
     "stored_facts.accept_withdrawals": "a part of an eviction",
     "stored_facts.write": "the mirror's own work",
     "cached_files.record_uses": "a count",
+    "cached_files.mark_prefetched": "the mirror's own work",
+    "cached_files.unmark_prefetched": "the mirror's own work",
     "cached_files.write": "the mirror's own work",
     "copied_hubs.record_copy": "follows from a restore or recovery",
     "deliveries.delete_old": "old rows",

@@ -246,7 +246,7 @@ async def test_a_large_upstream_package_is_read_off_the_event_loop(pair, monkeyp
 
     record(upstream_rows, "to_release_row")
     record(advisories, "with_local_advisories")
-    for module in ("mirror.verdicts", "sites.shared.upstream_packages"):
+    for module in ("mirror.releases.verdicts", "sites.shared.upstream_packages"):
         monkeypatch.setattr(f"hexhub.{module}.OFF_LOOP_RELEASES", 0)
     assert snippets(await Browser(pair.hub).get("/packages/pine?show=versions"))
     assert len(threads) == 2
