@@ -32,7 +32,8 @@ class CachedFile(Record, kw_only=True):
     For an imported file, `validated_at` is when the exporting hub last validated it, by that hub's
     clock. Only earlier releases write a package's `confirmed_at`, a later validation of this
     content, and `flags`, its own flags in the format of `RetainedFlags.entry`. Since
-    `rejected_at`, the upstream has served only files that look older than this one.
+    `rejected_at`, the upstream has served only files that look older than this one. Since
+    `contradicted_at`, it has listed the `contradicted` versions of this entry without serving them.
     """
 
     path: str
@@ -47,6 +48,8 @@ class CachedFile(Record, kw_only=True):
     retained: RetainedFlags | None = None
     flags: bytes | None = None
     rejected_at: datetime | None = None
+    contradicted: tuple[str, ...] = ()
+    contradicted_at: datetime | None = None
 
 
 @schema.table("kept_uses", key=("path",))

@@ -117,9 +117,13 @@ class Rejections:
     def end(self, row: CachedFile, checked_at: datetime) -> None:
         """End a rejection, because the upstream served a valid file."""
         self.discard(row.path)
-        is_later = row.rejected_at is not None and row.rejected_at < checked_at
-        if is_later and self._copies.get(row.path) == row:
-            self._copies.put(msgspec.structs.replace(row, rejected_at=None))
+        since = max(filter(None, (row.rejected_at, row.contradicted_at)), default=None)
+        if since is not None and since < checked_at and self._copies.get(row.path) == row:
+            self._copies.put(
+                msgspec.structs.replace(
+                    row, rejected_at=None, contradicted=(), contradicted_at=None
+                )
+            )
 
     def discard(self, path: str) -> None:
         """Forget this node's rejection of a path."""

@@ -65,15 +65,21 @@ class UpstreamRemovals:
 
     def disputed_state(self, name: str, version: str) -> State | None:
         """Return the state of a cached release that the upstream stopped serving, or else None."""
+        if version in self.contradicted_versions(name):
+            return State.CONTRADICTED
         dispute = self._current_dispute(name)
-        if dispute is None or version in dispute.served:
-            return None
-        return State.CONTRADICTED if version in dispute.listed else State.UNDETERMINED
+        return None if dispute is None or version in dispute.served else State.UNDETERMINED
 
     def contradicted_versions(self, name: str) -> Set[str]:
         """Return the versions that the upstream lists, but stopped serving in the entry."""
         dispute = self._current_dispute(name)
-        return frozenset() if dispute is None else dispute.listed - dispute.served
+        if dispute is not None and dispute.listed:
+            return dispute.listed - dispute.served
+        # The row carries the contradiction across restarts, and to the other members.
+        row = self._copies.get(f"packages/{name}")
+        if row and row.contradicted_at and self._mirrored.checked_at(row) <= row.contradicted_at:
+            return frozenset(row.contradicted)
+        return frozenset()
 
     def _current_dispute(self, name: str) -> _Dispute | None:
         row, dispute = self._copies.get(f"packages/{name}"), self._disputes.get(name)
@@ -95,6 +101,13 @@ class UpstreamRemovals:
             checked_at = self._mirrored.checked_at(row)
             self._disputes[name] = _Dispute(checked_at, served, _versions(listed))
             self._copies.invalidate(row.path)  # verdicts depend on disputes
+            versions = tuple(sorted(_versions(listed) - served))
+            is_expired = row.contradicted_at is not None and row.contradicted_at < checked_at
+            if listed is not None and (versions != row.contradicted or is_expired):
+                since = self._mirrored.now() if versions else None
+                self._copies.put(
+                    msgspec.structs.replace(row, contradicted=versions, contradicted_at=since)
+                )
 
     async def refuse_replay(self, before: EntryEvidence | None, new: wire.RegistryPackage) -> None:
         """Raise RolledBack if `new` may be outdated, unless the signed lists support it.

@@ -11,11 +11,15 @@ from hexhub.domain.operations import mirror_settings
 from hexhub.formats.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.signatures import verification
+from tests.hexhub.domain.catalog.test_advisories import put
+from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
 from tests.hexhub.mirror.test_release_states import MANUAL
 from tests.support.hex_upstream import LISTS
 from tests.support.locks import mix_lock
 from tests.support.source_registry import KEY
+
+OAK = {"package": {"ecosystem": "Hex", "purl": "pkg:hex/oak"}}
 
 
 @pytest.fixture
@@ -81,6 +85,29 @@ async def test_the_same_rule_blocks_a_release_that_the_branch_has_cached(world, 
     assert await observe() == (403, False)
     await add_rules(world.branch, "allow oak")
     assert (await user.get("/repo/tarballs/oak-1.1.0.tar")).status == 200
+
+
+@pytest.mark.parametrize("versions", [["1.1.0"], ["1.0.0", "1.1.0"]], ids="+".join)
+async def test_a_block_outlasts_a_restart_without_the_central_hub(world, versions):
+    async def after_restart(**settings):
+        url = world.central.hub.url
+        node = await world.start("branch", upstream_repo_url=f"{url}/repo", **settings)
+        await world.advance(minutes=5)
+        tarball = await node.hub.nobody.get("/repo/tarballs/oak-1.1.0.tar")
+        return tarball.status, await gate(node.hub.nobody, "oak", "1.1.0") == {"passed"}
+
+    await add_rules(world.branch, "retired")
+    assert await after_restart() == (200, True)
+    for version in versions:
+        await put(
+            world.central.hub,
+            advisory(id=f"GHSA-{version}", affected=[OAK | {"versions": [version]}]),
+        )
+    await add_rules(world.central, "advisory high")
+    assert [await after_restart(), await after_restart(offline="true")] == [(403, False)] * 2
+
+    await add_rules(world.central, "allow oak")
+    assert [await after_restart(), await after_restart(offline="true")] == [(200, True)] * 2
 
 
 async def test_a_refused_entry_does_not_pass_without_the_lists(world):
