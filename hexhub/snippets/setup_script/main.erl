@@ -170,11 +170,7 @@ logout(Dir) ->
 
 undo(Dir) ->
     Profile = require_profile(Dir),
-    %% Jobs that share a home directory share the CA, and cannot find each other's profiles.
-    case same_file(Dir, default_directory()) of
-        true -> remove_rebar3_authorities();
-        false -> report_rebar3_authorities()
-    end,
+    remove_rebar3_authorities(Profile),
     delete_profile(Dir),
     revoke_stored_key(Profile),
     print("Deleted ~ts. If a shell profile reads its env.sh, remove that line.", [Dir]).

@@ -27,7 +27,9 @@ require_own_directory(Dir) ->
         fail("~ts is not empty, and is not this hub's profile. Choose another directory.", [Dir]).
 
 read_profile(Dir) ->
-    Empty = #{name => ?NAME, url => ?HUB, key => nil, issued => false, public_key => ?PUBLIC_KEY,
+    %% The ID is stored, because a later command can spell the directory differently.
+    Id = lists:concat([?NAME, "-", erlang:phash2(Dir)]),
+    Empty = #{id => Id, name => ?NAME, url => ?HUB, key => nil, issued => false, public_key => ?PUBLIC_KEY,
               authorities => [], organizations => [], vendors => [], default_organizations => []},
     hd([maps:merge(Empty, Stored) || #{} = Stored <- terms_or_empty(path(Dir, ?STATE))] ++ [Empty]).
 

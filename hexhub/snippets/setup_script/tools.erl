@@ -104,7 +104,7 @@ execute(Program, Arguments, Dir, Variables, Options) ->
 
 offer_rebar3_authorities(#{authorities := []}, _) ->
     ok;
-offer_rebar3_authorities(#{authorities := Authorities}, Options) ->
+offer_rebar3_authorities(#{id := Id, authorities := Authorities}, Options) ->
     Config = personal_rebar3("rebar.config"),
     Bundle = rebar3_bundle(),
     case proplists:get_value(ssl_cacerts_path, terms_or_empty(Config)) of
@@ -113,11 +113,11 @@ offer_rebar3_authorities(#{authorities := Authorities}, Options) ->
                 print("For the private CA, rebar3 needs this in ~ts:~n~ts", [Config, rebar3_bundle_line()]),
             Unattended = is_map_key("--machine", Options) andalso
                 (Current == Bundle orelse not filelib:is_regular(Config)),
-            AcceptedBefore = Current == Bundle andalso filelib:is_regular(rebar3_authorities(?NAME)),
+            AcceptedBefore = Current == Bundle andalso filelib:is_regular(rebar3_authorities(Id)),
             case AcceptedBefore orelse Unattended orelse
                      confirm("Make rebar3 trust the hub's CA in every project?", Options) of
                 true ->
-                    write(rebar3_authorities(?NAME), encode_certificates(Authorities)),
+                    write(rebar3_authorities(Id), encode_certificates(Authorities)),
                     write(Bundle, certificate_bundle(all_rebar3_authorities())),
                     Current == Bundle orelse write(Config, [read(Config), rebar3_bundle_line()]);
                 false ->
@@ -128,22 +128,17 @@ offer_rebar3_authorities(#{authorities := Authorities}, Options) ->
                 warn("rebar3 cannot reach the hub until you append its CA to ~ts.", [File])
     end.
 
-remove_rebar3_authorities() ->
+remove_rebar3_authorities(#{id := Id}) ->
     Config = personal_rebar3("rebar.config"),
-    delete(rebar3_authorities(?NAME)),
+    delete(rebar3_authorities(Id)),
     case {all_rebar3_authorities(), binary:split(read(Config), rebar3_bundle_line())} of
         {[], [Before, After]} -> write(Config, [Before, ["\n" || After /= <<>>], After]), delete(rebar3_bundle());
         {Others, _} -> filelib:is_regular(rebar3_bundle()) andalso write(rebar3_bundle(), certificate_bundle(Others))
     end.
 
-report_rebar3_authorities() ->
-    filelib:is_regular(rebar3_authorities(?NAME)) andalso
-        print("rebar3 still trusts the hub's CA. If no other profile needs it, remove ssl_cacerts_path from ~ts.",
-              [personal_rebar3("rebar.config")]).
-
-%% rebar3 reads one file, so the bundle is generated from a file per hub.
-rebar3_authorities(Hub) ->
-    personal_rebar3("hexhub-" ++ Hub ++ ".pem").
+%% rebar3 reads one file, so the bundle is generated from a file per profile.
+rebar3_authorities(Id) ->
+    personal_rebar3("hexhub-" ++ Id ++ ".pem").
 
 all_rebar3_authorities() ->
     Names = filelib:wildcard("hexhub-*.pem", personal_rebar3("")),
