@@ -4,7 +4,6 @@ import re
 
 import pytest
 
-from hexhub.snippets import Target, recipes
 from tests.end_to_end import hex_clients
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.person import Person
@@ -29,8 +28,11 @@ def project(tmp_path):
 @pytest.fixture
 def mix(node, project, tmp_path):
     mix = Mix(tmp_path / "home", hex_clients.require("current").environment)
-    target = Target(node.url, "acme", node.fingerprint())
-    mix.shell(project, "\n".join(recipes.replace_hexpm(target)))
+    (project / "hub.pem").write_text(node.public_key())
+    mix.run(project, "hex.config", "api_url", f"{node.url}/api")
+    mix.run(
+        project, "hex.repo", "set", "hexpm", "--url", f"{node.url}/repo", "--public-key", "hub.pem"
+    )
     return mix
 
 
