@@ -8,11 +8,13 @@ import sys
 
 import pytest
 
+from hexhub.snippets import setup_script
 from tests.end_to_end import hex_clients
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.test_operations_pages import DOCS
 from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.packages import docs
+from tests.support import setup_page
 from tests.support.node import ROOT, RunningNode, run
 from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.source_registry import FINGERPRINT, PEM, Registry
@@ -87,10 +89,9 @@ def test_manual_moves_a_large_organization_from_a_rate_limited_source(node, tmp_
     listed = node.request("GET", "/api/repos/acme/packages/lib599/owners", key=key).json()
     assert {each["username"]: each["level"] for each in listed} == owners
     shutil.rmtree(project / "deps")
-    script = commands("clients.md", "CI without an upstream").replace(
-        "https://hub.example.com", node.url
-    )
-    script = script.replace("KEY", key).replace("FINGERPRINT", node.fingerprint())
+    script = commands("clients.md", "CI").replace("https://hub.example.com", node.url)
+    script = script.replace("hub.example.com", setup_script.profile_name(node.url))
+    script = f"export HUB_KEY={key}\n{setup_page.without_installation(script)}"
     developer(tmp_path / "after").shell(
         project, script.replace("deps.get", "deps.get --check-locked")
     )
