@@ -28,6 +28,7 @@ HUB = "HUB"
 HUB_SIZE = ("--packages", "20000", "--releases", "250000")
 SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Dependency installation", 600, "deps_get --rounds 3 --delays-ms 50 150"),
+    ("Cached installs", 600, "cached_installs"),
     ("Mirror waiting time", 900, "installs"),
     ("Uncached files", 600, "cold_miss --rounds 7"),
     ("Read throughput", 1200, "deployed --seconds 1 --rounds 5"),

@@ -49,12 +49,19 @@ IDLE_REQUESTS_MAX = 30
 BARE_ROUNDS = 5
 
 
-async def install(url: str, project: Project, connections: int, files: Mapping[str, bytes]) -> bool:
+async def install(
+    url: str,
+    project: Project,
+    connections: int,
+    files: Mapping[str, bytes],
+    headers: Mapping[str, str] | None = None,
+) -> bool:
     """Fetch a project's dependencies as Hex does. Return whether every response was correct."""
     async with ClientSession(
         connector=TCPConnector(limit=connections),
         timeout=ClientTimeout(sock_read=HEX_TIMEOUT_S),
         auto_decompress=False,
+        headers=headers,
     ) as session:
 
         async def get(path: str) -> bool:
@@ -239,9 +246,9 @@ def pause(hubs: Sequence[Deployment]) -> None:
 def cached_installs(hub: Deployment) -> None:
     """Measure each cached project for the first time since the pause."""
     for connections, projects in BY_CONNECTIONS.items():
-        hub.measure("after a pause", projects[:1], connections, 0.2)
-        hub.measure("after a pause, four projects", projects[1:5], connections, 0.5)
-    hub.measure("after a pause, 10 packages with advisories", [FLAGGED], 8, None)
+        hub.measure("second request", projects[:1], connections, 0.2)
+        hub.measure("second request, four projects", projects[1:5], connections, 0.5)
+    hub.measure("second request, 10 packages with advisories", [FLAGGED], 8, None)
 
 
 def degraded_installs(hub: Deployment) -> None:
