@@ -14,6 +14,7 @@ from cluster import ClusterError, View
 from hexhub.derived import invalidation, table_scans
 from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.accounts.viewers import Viewer
+from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations.sources import NotAllowed, inaccessible_repositories, require_allowed
 from hexhub.errors import (
     BadRequest,
@@ -51,7 +52,7 @@ LFS = ".git/info/lfs/"
 STALE = "-/STALE-COPY-of-a-private-or-deleted-repository/"
 """Git prints the target of a redirect as a warning. A fetch without new commits has no other
 way to show a message."""
-STALE_SCHEMA = 5
+STALE_SCHEMA = SCHEMA_OF_RELEASE["0.6.0"]
 """Older members do not serve that path."""
 CATCH_UP_S = 1.0
 LOCKED_REPOSITORIES_MAX = 50
@@ -248,6 +249,8 @@ async def git_configuration(call: Call) -> StreamResponse:
 async def _stale_warnings(call: Call, locked: dict[str, bool]) -> str:
     """Return a comment for each locked repository that is served stale. The setup script prints it."""
     served = {outbound_url.parse(text).without_git().location for text in locked if locked[text]}
+    if not served:
+        return ""
     return "".join(
         f"# warning: {row.url} is now private or deleted. The hub serves its last public state.\n"
         for row in await table_scans.read_in_thread(call.hub.store, inaccessible_repositories)
