@@ -3,6 +3,8 @@
 `Laptop` checks after every command that no hub's credential reached another host.
 """
 
+import re
+
 import pytest
 
 from tests.end_to_end.test_complete_setup import replace_in, selector
@@ -353,31 +355,30 @@ def test_a_rebar3_umbrella_without_a_root_configuration_gets_a_selector(laptop):
     laptop.assert_uses(HUB, tools=["rebar3"])
 
 
-def test_each_environment_with_its_own_config_path_gets_a_selector(laptop):
-    options = MIX_APP.replace('"acme"', "@org") + ', config_path: "config/#{Mix.env()}.exs"'
-    laptop.write("project/mix.exs", mix_file(options).replace("  def ", '  @org "acme"\n  def '))
-    for environment in ("dev", "prod"):
-        laptop.write(f"project/config/{environment}.exs", "import Config\n")
-    laptop.enter(".").set_up()
-
-    output = laptop.enter("project").try_run(f"{SAVED} status")
-    assert (output.code, "config/prod.exs does not select" in output.text) == (1, True)
-
-    laptop.run(f"{SAVED} --yes --no-install")
-    laptop.assert_uses(HUB, "export MIX_ENV=prod", ["mix"])
-
-
-def test_a_custom_environment_gets_a_selector(laptop):
-    path = 'if(Mix.env() == :qa, do: "checks/all.exs", else: "config/#{Mix.env()}.exs")'
-    laptop.write("project/mix.exs", mix_file(f"{MIX_APP}, config_path: {path}"))
-    for name in ("config/dev", "config/staging", "config/runtime", "checks/all"):
-        laptop.write(f"project/{name}.exs", "import Config\n")
-
+@pytest.mark.parametrize(
+    "option",
+    [
+        ', config_path: "config/#{Mix.env()}.exs"',
+        ', config_path: if(Mix.env() in [:uat], do: "config/uat.exs", else: "config/config.exs")',
+        '] ++ if(Mix.env() == :uat, do: [config_path: "../../config/config.exs"], else: []) ++ [',
+    ],
+    ids=["interpolated", "conditional value", "conditional option"],
+)
+def test_a_config_path_that_depends_on_the_environment_never_passes(laptop, option):
+    options = MIX_APP.replace('"acme"', "@org") + option
+    source = mix_file(options).replace("  def ", '  @org "acme"\n  def ')
+    laptop.write("project/mix.exs", mix_file(MIX_APP))
     laptop.enter("project").set_up()
+    laptop.write("project/mix.exs", source)
 
-    for environment in ("staging", "qa"):
-        laptop.assert_uses(HUB, f"export MIX_ENV={environment}", ["mix"])
-    assert (laptop.directory / "config/runtime.exs").read_text() == "import Config\n"
+    for command in ("status", "--yes --no-install"):
+        output = laptop.try_run(f"{SAVED} {command}")
+        assert (output.code, "may depend on the environment" in output.text) == (1, True)
+
+    (remedy,) = re.findall(r"such as (.+? \+\+)", output.text)
+    laptop.write("project/mix.exs", source.replace("[app:", f"{remedy} [app:"))
+    laptop.run(f"{SAVED} --yes --no-install && {SAVED} status")
+    laptop.assert_uses(HUB, "export MIX_ENV=uat", ["mix"])
 
 
 def test_the_status_finds_a_private_package_wherever_rebar3_declares_it(laptop):

@@ -1,8 +1,8 @@
 """Assembles `hexhub-setup`, the escript that configures mix and rebar3, from the files here.
 
 The `.erl` files are its sections. It stays interpreted, which starts faster and needs no compiler,
-so they cannot use `fun name/1`. The other files are appended as comments, and the script copies
-them into the profile or a project.
+so they cannot use `fun name/1`. The other files are appended as comments, and the script runs
+them, or copies them into the profile or a project.
 """
 
 from __future__ import annotations
@@ -19,7 +19,10 @@ SECTIONS = ("main", "hub", "http", "profile", "project", "edits", "tools", "old_
 COMMANDS = frozenset({"setup", "login", "status", "run", "logout", "undo", "help"})
 """The commands that could also be the name of an organization."""
 MIX_SELECTOR, REBAR3_SELECTOR = "selector.exs", "selector.script"
-EMBEDDED = ("select.script", "select.exs", "rebar.config.script", MIX_SELECTOR, REBAR3_SELECTOR)
+EMBEDDED = (
+    *("select.script", "select.exs", "rebar.config.script", "config_path.exs"),
+    *(MIX_SELECTOR, REBAR3_SELECTOR),
+)
 STRAY_VARIABLES = (
     *("HEX_MIRROR", "HEX_MIRROR_URL", "HEX_TRUSTED_MIRROR", "HEX_TRUSTED_MIRROR_URL"),
     *("HEX_REPOS_KEY", "HEX_API", "HEX_UNSAFE_REGISTRY", "HEX_NO_VERIFY_REPO_ORIGIN"),

@@ -18,6 +18,7 @@ offer_selectors(Names, #{organizations := Organizations}, Options) ->
         {_, true} ->
             print("This project selects another hub, and was not changed.", []);
         {_, false} ->
+            [fail("This project was not changed. ~ts", [Problem]) || Problem <- variable_path_problems(Projects)],
             offer_edits(lists:uniq(lists:append([edits(Project, Listed) || Project <- Projects])), Options)
     end.
 

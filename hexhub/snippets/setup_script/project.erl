@@ -6,7 +6,7 @@ projects() ->
     Root = os:getenv("REBAR_CONFIG", "rebar.config"),
     Children = [File || filelib:is_regular(Root) orelse Mix == [],
                         File <- rebar3_children(Root), rebar3_packages(File) /= []],
-    [#{tool => mix, file => File, selector => Config} || File <- Mix, Config <- mix_configs(File)] ++
+    [mix_project(File) || File <- Mix] ++
         [#{tool => rebar3, file => File, selector => File ++ ".script"}
          || filelib:is_regular(Root) orelse Children /= [], File <- [Root | Children]].
 
@@ -26,36 +26,17 @@ build_files(#{tool := Tool, file := File}) ->
         {_, false} -> [File]
     end.
 
-%% Other tools have a config_path option too, so only an umbrella child's usual one is taken literally.
-mix_configs(File) ->
-    Paths =
-        case {literal_option(File, "config_path"), matches(code(File), "config_path|\\bCode\\.\\w+_file\\b")} of
-            {["../../config/config.exs"] = Shared, _} -> Shared;
-            {_, false} -> ["config/config.exs"];
-            {_, true} -> computed_config_paths(File)
+%% Other tools have a config_path option too, so only a generated umbrella child's is taken literally.
+mix_project(File) ->
+    Generated = "\\bdef project do\\s*\\[(?:[^][]|\\[[^][]*\\])*\\bconfig_path: \"../../config/config.exs\","
+                "(?:[^][]|(\\[(?:[^][]|(?1))*\\]))*\\]\\s*end\\b",
+    {Path, IsFixed} =
+        case {matches(code(File), Generated), matches(code(File), "config_path|\\bCode\\.\\w+_file\\b")} of
+            {true, _} -> {"../../config/config.exs", true};
+            {_, false} -> {"config/config.exs", true};
+            {_, true} -> computed_config_path(File)
         end,
-    lists:uniq([beside(File, Path) || Path <- Paths]).
-
-%% Only the current environment must load, because another can require its own variables.
-computed_config_paths(File) ->
-    Current = os:getenv("MIX_ENV", "dev"),
-    Own = computed_config_path(File, Current),
-    Own /= [] orelse fail("Cannot determine the config_path of ~ts. Check that mix can load this project.", [File]),
-    Own ++ [Path || matches(code(File), "\\bconfig_path\\b"), matches(code(File), "Mix\\.env|MIX_ENV"),
-                    Environment <- environments(File, hd(Own)) -- [Current],
-                    Path <- computed_config_path(File, Environment), filelib:is_regular(beside(File, Path))].
-
-%% Mix has no list of environments. A custom one appears in a condition, or has its own file.
-environments(File, ConfigPath) ->
-    Conditions =
-        case re:run(code(File), "(?|(?:\\(|== ):(\\w+)|:(\\w+) ->)", [global, {capture, [1], list}]) of
-            {match, Atoms} -> lists:append(Atoms);
-            nomatch -> []
-        end,
-    Siblings = filelib:wildcard("*.exs", filename:dirname(beside(File, ConfigPath))),
-    Names = lists:uniq(["dev", "test", "prod"] ++ Conditions ++ [filename:rootname(Name) || Name <- Siblings]),
-    %% A release evaluates its runtime configuration without mix, so a selector would fail there.
-    [Name || Name <- Names -- ["config", "mix"], not matches(utf8(Name), "runtime|releases|\\.")].
+    #{tool => mix, file => File, selector => beside(File, Path), is_fixed => IsFixed}.
 
 literal_option(File, Name) ->
     case re:run(code(File), ["\\b", Name, ":\\s*\"([^\"#]+)\"\\s*[],#]"], [global, {capture, [1], binary}]) of
@@ -64,17 +45,22 @@ literal_option(File, Name) ->
     end.
 
 %% This loads mix.exs, but neither its configuration nor Hex.
-computed_config_path(File, Environment) ->
-    Code = "Mix.start(); Code.require_file(\"mix.exs\"); "
-           "IO.puts(\"config_path=\" <> Base.encode64(Mix.Project.config()[:config_path]))",
-    Options = [{args, ["-e", Code]}, {cd, filename:dirname(File)}, exit_status, stderr_to_stdout,
-               {env, [{"MIX_ENV", Environment}, {"HUB_KEY", false}, {"ESCRIPT_NAME", false}]}],
+computed_config_path(File) ->
+    Options = [{args, ["-e", iolist_to_binary(embedded("config_path.exs"))]}, {cd, filename:dirname(File)},
+               {env, [{"HUB_KEY", false}, {"ESCRIPT_NAME", false}]}, exit_status, stderr_to_stdout],
     Output = [port_output(open_port({spawn_executable, Elixir}, Options))
               || [_ | _] = Elixir <- [os:find_executable("elixir")]],
-    case re:run(Output, "config_path=([\\w+/=]+)\\s*$", [{capture, [1], binary}]) of
-        {match, [Path]} -> [from_native(base64:decode(Path))];
-        nomatch -> []
+    case re:run(Output, "fixed=(\\w+) config_path=([\\w+/=]+)\\s*$", [{capture, [1, 2], binary}]) of
+        {match, [Fixed, Path]} -> {from_native(base64:decode(Path)), Fixed == <<"true">>};
+        nomatch -> fail("Cannot determine the config_path of ~ts. Check that mix can load this project.", [File])
     end.
+
+%% Mix has no list of environments, so their files cannot all be found.
+variable_path_problems(Projects) ->
+    [format("The config_path of ~ts may depend on the environment, and a file without the selector would use hex.pm. "
+            "Start the result of its project function with a constant, such as [config_path: \"config/config.exs\"] ++, "
+            "call import_config there for any other files, and run the setup again.", [File])
+     || #{file := File, is_fixed := false} <- Projects].
 
 port_output(Port) ->
     receive
@@ -143,6 +129,8 @@ project_problems(Projects, Dir, Profile) ->
                         "~p would use hex.pm. Run: ~ts", [File, Tool, saved_command(Dir)])
                  || not MachineWide, #{tool := Tool, selector := File} = Project <- Others,
                     has_private_dependencies(Project, Profile)]) ++
+        variable_path_problems([Project || not MachineWide, Project <- Projects,
+                                           has_selector(Project) orelse has_private_dependencies(Project, Profile)]) ++
         [Problem || MachineWide orelse Selectors /= [], Problem <- mirror_problems()] ++
         [format("~ts replaces the profile's repositories. Remove the word replace from its repos term.", [File])
          || #{tool := rebar3, file := File} <- Selecting ++ [Other || MachineWide, Other <- Others],
