@@ -22,7 +22,6 @@ from bench import installs, mock_upstream, nodes, tables
 from bench.installs import BURST, PAUSE_S, Deployment, Project
 from bench.nodes import BenchNode
 from hexhub.formats import signing_key
-from hexhub.mirror.registry.list_poller import POLL_EVERY_S
 from tests.support import packages
 
 PROJECTS = installs.PROJECTS[:3]
@@ -104,7 +103,6 @@ class Comparison:
 def measure_states(comparison: Comparison) -> None:
     """Take the hubs through the states of a working day."""
     comparison.warm()
-    time.sleep(POLL_EVERY_S)  # a new hub has no lists until its first poll
     comparison.measure("second request")
     comparison.warm()
     comparison.measure("later requests")

@@ -63,6 +63,8 @@ class ListPoller:
         self._used_at: datetime | None = None
         self._paused_until: datetime | None = None
         self._failing = False
+        self._is_idle = False
+        self._first_use = asyncio.Event()
         self.used_packages: set[str] = set()
         """Paths of the packages that clients requested. `PackageRefresher` removes them."""
         self.finished = asyncio.Event()
@@ -72,11 +74,21 @@ class ListPoller:
 
     def task(self) -> Task:
         """The polling task. It starts immediately, so that a restarted node has current lists."""
-        return Task("mirror_poll", self.poll, POLL_EVERY_S, initial_delay_s=0, on_copy=False)
+        return Task(
+            "mirror_poll",
+            self.poll,
+            POLL_EVERY_S,
+            initial_delay_s=0,
+            wake=self._first_use,
+            on_copy=False,
+        )
 
     def note_use(self, path: str) -> None:
         """Note that a client received a cached file. Cheap enough for every response cache hit."""
         self._served.add(path)
+        if self._is_idle:  # polls cannot renew a response that was cached without the lists
+            self._is_idle = False
+            self._first_use.set()
 
     @property
     def is_current(self) -> bool:
@@ -160,7 +172,8 @@ class ListPoller:
         if self._paused_until is not None and now < self._paused_until:
             return False
         uses = (self._used_at, self._files.index.recorded_use(USE_MARKER))
-        return any(used is not None and now - used < IDLE_AFTER for used in uses)
+        self._is_idle = all(used is None or now - used >= IDLE_AFTER for used in uses)
+        return not self._is_idle
 
     async def _update(self) -> None:
         lists = await self._files.lists(SHARED_FOR)

@@ -85,6 +85,19 @@ async def test_polls_renew_the_cached_response_until_they_fail(polled, path, mon
     assert (await polled.get(path)).headers["X-Cache"] == "STALE"
 
 
+async def test_the_first_download_starts_a_poll_immediately(tmp_path, upstream_keys):
+    async with mirroring(tmp_path, upstream_keys) as pair:
+        await pair.publish("pine", "1.0.0")
+        poller, tasks = mirror_of(pair).poller, pair.hub.hub.tasks
+        async with tasks.running([replace(poller.task(), interval_s=86_400)]):
+            await tasks.run_until_idle()
+            assert not poller.is_current
+            for _ in range(3):
+                await pair.get(PINE)
+                await tasks.run_until_idle()
+                assert (poller.is_current, pair.between.requests["/versions"]) == (True, 1)
+
+
 async def test_unchanged_poll_costs_two_conditional_requests_and_no_write(polled):
     await poll(polled, seconds=30, refresh=True)
     applied, before = polled.hub.hub.store.applied, len(polled.between.statuses)
