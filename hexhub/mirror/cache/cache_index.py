@@ -41,7 +41,7 @@ ATTEMPTS_MAX = 720
 WAITING_MAX = 20_000
 BATCH_MAX = 500
 FLAG_BYTES_MAX = 64 * 1024
-"""Flags per batch. They are the only part of a row that grows with a package."""
+"""Flags and contradicted versions per batch. No other part of a row grows with a package."""
 ROWS_AT_ONCE = 200
 USE_EVERY = timedelta(hours=1)
 
@@ -320,6 +320,7 @@ class CacheIndex:
             batch[path] = change
             if (row := change.row) is not None:
                 size += len(row.flags or b"") + len(row.retained.entry if row.retained else b"")
+                size += sum(map(len, row.contradicted))
             if size > FLAG_BYTES_MAX:
                 break
         return batch
