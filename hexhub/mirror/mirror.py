@@ -29,6 +29,7 @@ from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.cache.inventory import Inventory
 from hexhub.mirror.cache.validation_times import ValidationTimes
+from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.fact_store import FactStore
 from hexhub.mirror.registry.list_poller import ListPoller
@@ -95,14 +96,13 @@ class Mirror:
         self.names = PrivateNames(upstream, files)
         self.poller = ListPoller(upstream, files)
         self.refresher = PackageRefresher(files, self.poller, self.names.require_public)
-        # A hub signs its merged repository itself, so hex.pm's key identifies a plain mirror.
-        is_hub = upstream.settings.has_hub_url and public_key != verification.hexpm_key()
+        self.detection = HubDetection(upstream, has_own_key=public_key != verification.hexpm_key())
         self.releases = ReleaseStatuses(
-            upstream, files, self.poller, self.names, active_rules, is_hub=is_hub
+            upstream, files, self.poller, self.names, active_rules, self.detection
         )
         self.licenses = UpstreamLicenses(files, self.names)
         self.verdicts = UpstreamVerdicts(
-            upstream, files, self.licenses, active_rules, is_hub=is_hub
+            upstream, files, self.licenses, active_rules, self.detection
         )
         self.search = UpstreamSearch(upstream, files, self.names)
         self.offline = OfflineRegistry(upstream, files, self.names)
@@ -116,7 +116,7 @@ class Mirror:
         """Tests whether a vendor's license still covers a package, before the quota evicts it."""
         self._storage = storage
         self._tarballs = TarballDownloads(
-            files, self.names, self.releases, self.verdicts, is_hub=is_hub
+            files, self.names, self.releases, self.verdicts, self.detection
         )
 
     @property
@@ -291,7 +291,7 @@ class Mirror:
         interval_s = UPKEEP_EVERY_S * random.uniform(0.8, 1.2)  # members do not run in step
         tasks = [
             Task("mirror_survey", self._survey, interval_s, initial_delay_s=0),
-            Task("upstream_probe", self.upstream.probe, PROBE_EVERY_S),
+            Task("upstream_probe", self._probe, PROBE_EVERY_S),
             self.poller.task(),
             self.refresher.task(),
             Task("mirror_quota", self._enforce_quota, interval_s),
@@ -302,6 +302,10 @@ class Mirror:
             )
             return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
         return [*tasks, Task("mirror_names", self.names.check_names, interval_s, on_copy=False)]
+
+    async def _probe(self) -> None:
+        await self.upstream.probe()
+        await self.detection.update()
 
     async def _fetch_names(self) -> None:
         """Learn a named upstream's package names, so that they are not sent to another one."""

@@ -22,6 +22,7 @@ from hexhub.formats import resource_path
 from hexhub.http import auth, client_workarounds, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Route, Routes
+from hexhub.mirror.client.hub_detection import HUB_KEY_TYPE
 from hexhub.schema import PUBLIC, Policy
 from hexhub.sites import repo_mirror
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
@@ -205,7 +206,7 @@ async def upstream_public_key(call: Call) -> StreamResponse:
 
 
 def _pem_response(pem: str, scope: str) -> Response:
-    headers = {"Content-Type": "application/x-pem-file", "Cache-Control": f"{scope}, {REVALIDATE}"}
+    headers = {"Content-Type": HUB_KEY_TYPE, "Cache-Control": f"{scope}, {REVALIDATE}"}
     return Response(body=pem.encode(), headers=headers)
 
 

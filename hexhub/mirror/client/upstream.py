@@ -106,11 +106,12 @@ class Fetched:
     size: int
     checksum: bytes
     etag: str | None
+    content_type: str | None = None
 
     @classmethod
-    def small(cls, body: bytes, etag: str | None) -> Fetched:
+    def small(cls, body: bytes, etag: str | None, content_type: str | None = None) -> Fetched:
         """Wrap an in-memory response body, computing its size and SHA-256."""
-        return cls(body, len(body), sha256(body), etag)
+        return cls(body, len(body), sha256(body), etag, content_type)
 
     @classmethod
     def large(cls, spooled: Spooled, etag: str | None) -> Fetched:
@@ -345,7 +346,7 @@ class Upstream:
         etag = response.headers.get("ETag")
         small = await self._small(response, size_max)
         if len(small) <= SMALL and response.content.at_eof():
-            return Fetched.small(small, etag)
+            return Fetched.small(small, etag, response.content_type)
         body = self.spool.take(_pieces(response, small), size_max)
         return Fetched.large(await stack.enter_async_context(body), etag)
 

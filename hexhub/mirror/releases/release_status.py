@@ -20,6 +20,7 @@ from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats import registry as wire, resource_path
 from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import AccessDenied, Fetched, Upstream
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.private_names import PACKAGE_NAME, PrivateNames
@@ -56,11 +57,10 @@ class ReleaseStatuses:
         poller: ListPoller,
         names: PrivateNames,
         rules: ActiveRules,
-        *,
-        is_hub: bool,
+        detection: HubDetection,
     ) -> None:
         self._upstream = upstream
-        self._is_hub = is_hub
+        self._detection = detection
         self._files = files
         self._cache = files.cache
         self._poller = poller
@@ -164,7 +164,7 @@ class ReleaseStatuses:
             pass
         found = self._status(known or await self._files.facts.read(name, None), version)
         disputed = self._files.removals.disputed_state(name, version)
-        if stale and self._is_hub and not self._files.index.get("versions"):
+        if stale and self._detection.is_hub and not self._files.index.get("versions"):
             disputed = State.UNDETERMINED  # only the lists distinguish a block from an outage
         if found.state is State.PRESENT and disputed is not None:
             return ReleaseStatus(disputed, found.known)
@@ -240,7 +240,7 @@ class ReleaseStatuses:
         # A list without the package proves nothing: a hub in an outage may list only its own.
         is_proof = copy.state != "stale" and (is_listless or (is_current and bool(known.listed)))
         is_missing = known.state(version) is State.UNDETERMINED
-        if is_proof and is_missing and self._is_hub:
+        if is_proof and is_missing and self._detection.is_hub:
             is_proof = await self._hub_lacks_tarball(f"tarballs/{name}-{version}.tar")
         return copy, known, known.as_of if is_proof else None
 
@@ -273,7 +273,7 @@ class ReleaseStatuses:
 
     async def _needs_no_lists(self) -> bool:
         """A hub always has lists, but returns 404 for them if the API key is missing or wrong."""
-        return not self._is_hub and await self.has_no_lists()
+        return not self._detection.is_hub and await self.has_no_lists()
 
     async def has_no_lists(self) -> bool:
         """Whether the upstream lacks a list, as opposed to denying access to it."""

@@ -9,6 +9,7 @@ from datetime import datetime
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
 from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles, checksum_of
 from hexhub.mirror.releases import offline
@@ -39,10 +40,9 @@ class TarballDownloads:
         names: PrivateNames,
         releases: ReleaseStatuses,
         verdicts: UpstreamVerdicts,
-        *,
-        is_hub: bool,
+        detection: HubDetection,
     ) -> None:
-        self._is_hub = is_hub
+        self._detection = detection
         self._index = files.index
         self._cache = files.cache
         self._names = names
@@ -64,7 +64,7 @@ class TarballDownloads:
         elif not rules.needs_facts:
             return ResolvedRelease(KnownPackage(name), version)
         elif cached.removed_at is not None:
-            if self._is_hub:
+            if self._detection.is_hub:
                 # A hub's block can end, and a client with a lock file may request only tarballs.
                 with suppress(HubError):
                     await self._releases.package(name)

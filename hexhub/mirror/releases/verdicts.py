@@ -21,6 +21,7 @@ from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.release_rules import Blocked, RuleSet, Verdict
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
+from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases import upstream_licenses
@@ -62,11 +63,10 @@ class UpstreamVerdicts:
         files: VerifiedFiles,
         licenses: UpstreamLicenses,
         active_rules: ActiveRules,
-        *,
-        is_hub: bool,
+        detection: HubDetection,
     ) -> None:
         self._upstream = upstream
-        self._is_hub = is_hub
+        self._detection = detection
         self._files = files
         self._licenses = licenses
         self._active = active_rules
@@ -99,7 +99,7 @@ class UpstreamVerdicts:
 
     def _blocked_upstream(self, known: KnownPackage) -> Set[str]:
         """Return the cached releases that an upstream hub now blocks, which hides their new facts."""
-        if not self._is_hub:
+        if not self._detection.is_hub:
             return frozenset()
         return self._files.removals.contradicted_versions(known.name) & known.releases.keys()
 

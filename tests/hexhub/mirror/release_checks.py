@@ -38,7 +38,9 @@ class World:
     async def start_branch(self, central, name="branch"):
         """Start a hub whose upstream is another hub, with the settings from the manual."""
         url = central.hub.url
-        return await self.start(name, upstream_url=url, upstream_repo_url=f"{url}/repo")
+        node = await self.start(name, upstream_url=url, upstream_repo_url=f"{url}/repo")
+        await node.hub.hub.mirror.detection.update()
+        return node
 
     async def start_member(self, name, role="voter", **settings):
         """Start or restart a member of the cluster that the first such call creates."""

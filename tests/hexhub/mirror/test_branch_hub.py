@@ -8,6 +8,7 @@ from aiohttp.web import Response
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
+from hexhub.formats import signing_key
 from hexhub.formats.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.signatures import verification
@@ -132,19 +133,38 @@ async def test_the_lists_of_a_paused_hub_prove_no_absence(world, rules):
         assert await gate(world.branch.hub.nobody, "oak", version) == {expected}
 
 
-async def test_a_plain_mirror_at_the_url_of_a_hub_is_not_a_hub(world, monkeypatch):
+@pytest.mark.parametrize("kind", ["plain mirror", "own key", "unpublished key"])
+async def test_another_registry_at_the_url_of_a_hub_is_not_a_hub(world, monkeypatch, kind):
     upstream = world.upstream
-    monkeypatch.setattr(verification, "hexpm_key", KEY.public_key)
+    if kind == "plain mirror":
+        monkeypatch.setattr(verification, "hexpm_key", KEY.public_key)
+    elif kind == "own key":
+        upstream.files["/public_key"] = signing_key.public_key_pem(KEY)
+    else:
+        upstream.statuses["/repo/public_key"] = 403
     upstream.files = {f"/repo{path}": body for path, body in upstream.files.items()}
     upstream.statuses["/repo/tarballs/oak-9.0.0.tar"] = 403  # as an object store does
     node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo")
     await add_rules(node, "retired")
     path, user = "/repo/tarballs/oak-1.0.0.tar", node.hub.nobody
     assert (await user.get(path)).status == 200
+    await node.hub.hub.mirror.detection.update()
     missing = await gate(user, "oak", "9.0.0")
     upstream.statuses["/repo/packages/oak"] = 403
     await world.advance(hours=2)
     assert (missing, (await user.get(path)).status) == ({"unknown"}, 200)
+
+
+@pytest.mark.parametrize("status", [200, 403, 404, 503])
+async def test_an_error_page_does_not_disprove_a_hub(world, status):
+    async def page(_):
+        return Response(status=status, text="maintenance")
+
+    world.upstream.outage = page
+    node = await world.start("proxied", upstream_repo_url=f"{world.upstream.url}/repo")
+    for _ in range(2):
+        await node.hub.hub.mirror.detection.update()
+    assert node.hub.hub.mirror.detection.is_hub
 
 
 @pytest.mark.parametrize("rule", ["deny oak == 1.0.0", "deny oak"])
