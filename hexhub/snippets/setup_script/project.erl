@@ -30,8 +30,9 @@ build_files(#{tool := Tool, file := File}) ->
 mix_project(File) ->
     Generated = "\\bdef project do\\s*\\[(?:[^][]|\\[[^][]*\\])*\\bconfig_path: \"../../config/config.exs\","
                 "(?:[^][]|(\\[(?:[^][]|(?1))*\\]))*\\]\\s*end\\b",
+    MaySetPath = "\\bconfig_path\\b|\\bCode\\.(eval|require|compile|load)_",
     {Path, IsFixed} =
-        case {matches(code(File), Generated), matches(code(File), "config_path|\\bCode\\.\\w+_file\\b")} of
+        case {matches(code(File), Generated), matches(code(File), MaySetPath)} of
             {true, _} -> {"../../config/config.exs", true};
             {_, false} -> {"config/config.exs", true};
             {_, true} -> computed_config_path(File)
@@ -58,8 +59,8 @@ computed_config_path(File) ->
 %% Mix has no list of environments, so their files cannot all be found.
 variable_path_problems(Projects) ->
     [format("The config_path of ~ts may depend on the environment, and a file without the selector would use hex.pm. "
-            "Start the result of its project function with a constant, such as [config_path: \"config/config.exs\"] ++, "
-            "call import_config there for any other files, and run the setup again.", [File])
+            "Make its project function return a literal path first, such as [config_path: \"config/config.exs\"] ++ (...). "
+            "Call import_config in that file for any others, and run the setup again.", [File])
      || #{file := File, is_fixed := false} <- Projects].
 
 port_output(Port) ->
