@@ -90,13 +90,13 @@ class Mirror:
         )
         self.mirrored = FileCache(upstream, self.copies, storage, small, clock, validations)
         self.facts = FactStore(self.copies, clock)
+        self.detection = HubDetection(upstream, has_own_key=public_key != verification.hexpm_key())
         self.verified = files = VerifiedFiles(
-            self.copies, self.mirrored, storage, small, public_key, self.facts
+            self.copies, self.mirrored, storage, small, public_key, self.facts, self.detection
         )
         self.names = PrivateNames(upstream, files)
         self.poller = ListPoller(upstream, files)
         self.refresher = PackageRefresher(files, self.poller, self.names.require_public)
-        self.detection = HubDetection(upstream, has_own_key=public_key != verification.hexpm_key())
         self.releases = ReleaseStatuses(
             upstream, files, self.poller, self.names, active_rules, self.detection
         )

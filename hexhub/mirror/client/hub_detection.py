@@ -19,28 +19,27 @@ class HubDetection:
         # A hub signs its merged repository itself, so hex.pm's key identifies a plain mirror.
         self.is_hub = upstream.settings.has_hub_url and has_own_key
         self._is_decided = not self.is_hub
-        self._served: int | None = None
-        """The number of successful requests after the last attempt."""
+        self._was_missing = False
+        self._served = -1
+        """The number of valid responses after the last attempt."""
 
     async def update(self) -> None:
         """Request the key. After an undecided attempt, wait until the upstream serves a file."""
-        served = self._count_served()
-        if self._is_decided or served == self._served:
+        if self._is_decided or self._upstream.valid_responses == self._served:
             return
         try:
             is_hub = await self._upstream.fetch("repo", "public_key", _is_hub_key, size_max=SMALL)
         except NotFound:
-            # A proxy whose hub is stopped responds like this too, so the result is never final.
-            self.is_hub = not served
+            # A proxy whose hub is stopped responds like this too, but serves no file in between.
+            if self._was_missing:
+                self.is_hub, self._is_decided = False, True
+            self._was_missing = True
         except HubError:
             pass
         else:
             if is_hub is not None:
                 self.is_hub, self._is_decided = is_hub, True
-        self._served = self._count_served()
-
-    def _count_served(self) -> int:
-        return self._upstream.results["ok"] + self._upstream.results["not_modified"]
+        self._served = self._upstream.valid_responses
 
 
 async def _is_hub_key(fetched: Fetched) -> bool | None:

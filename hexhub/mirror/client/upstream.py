@@ -150,6 +150,8 @@ class Upstream:
         self._latencies: dict[Site, Latency] = {site: Latency(now) for site in get_args(Site)}
         self.results: Counter[str] = Counter()
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
+        self.valid_responses = 0
+        """The repository files that passed verification or were unchanged."""
         self.spool = spool
         self._slots = ConnectionSlots(settings.connections)
         self._client = http_client.Client(
@@ -214,7 +216,9 @@ class Upstream:
             async with AsyncExitStack() as stack:
                 async with self._slots.hold(urgent=urgent):
                     fetched = await self._tracked_request(site, path, stack, size_max, headers)
-                return await self._consume(fetched, take) if fetched else None
+                result = await self._consume(fetched, take) if fetched else None
+            self.valid_responses += site == "repo"
+            return result
 
         try:
             return await retries.retry(send, self.settings, self._clock)

@@ -20,6 +20,7 @@ from hexhub.domain.operations import stored_facts
 from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, State
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire, resource_path
+from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import AccessDenied
 from hexhub.mirror.registry.package_facts import PackageFacts
 from hexhub.mirror.registry.signed_files import SignedFiles
@@ -43,7 +44,8 @@ class _Dispute:
 
 
 class UpstreamRemovals:
-    def __init__(self, files: SignedFiles, facts: PackageFacts) -> None:
+    def __init__(self, files: SignedFiles, facts: PackageFacts, detection: HubDetection) -> None:
+        self._detection = detection
         self._files = files
         self._copies = files.index
         self._mirrored = files.cache
@@ -253,17 +255,20 @@ class UpstreamRemovals:
         If so, evict the file. If the whole package was removed, evict its registry entry too.
         """
         name, _, rest = row.path.removeprefix("api/").removeprefix("packages/").partition("/")
+        # A web filter sends 403 for everything, which is an outage and disputes nothing.
+        disputes = row.path.startswith("packages/") and not isinstance(error, AccessDenied)
+        if disputes:
+            self._note_served(name, frozenset(), None)
         try:
-            # A web filter sends 403 for everything, which is an outage and disputes nothing.
-            disputes = row.path.startswith("packages/") and not isinstance(error, AccessDenied)
-            listed = await (self._dispute(name, frozenset()) if disputes else self._listed(name))
+            listed = await self._listed(name)
         except HubError:
             return False
         kind, _, about = rest.partition("/")
         versions = _versions(listed)
         if disputes:
-            self._note_served(name, versions, listed)  # the lists refute the 404
-        elif row.path.startswith("packages/") and self._copies.upstream == PUBLIC:
+            # The lists refute the 404, but not an earlier response that omitted releases.
+            self._note_served(name, versions - self.contradicted_versions(name), listed)
+        elif row.path.startswith("packages/") and self._detection.is_hub:
             # An upstream hub serves its lists, but refuses a package if it blocks every release.
             self._note_served(name, frozenset(), listed)
         if versions and (kind != "releases" or about.partition("/")[0] in versions):

@@ -20,6 +20,7 @@ from hexhub.formats.tarball import TARBALL_SIZE_MAX
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.file_cache import CachePolicy, FileCache
+from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Fetched
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.fact_store import FactStore
@@ -49,12 +50,13 @@ class VerifiedFiles(SignedFiles):
         small: SmallBlobs,
         public_key: RSAPublicKey,
         facts: FactStore,
+        detection: HubDetection,
     ) -> None:
         super().__init__(copies, mirrored, storage, small, public_key)
         self._downloaded: LRUCache[str, bytes] = LRUCache(DECODED_MAX)
         """The checksum of each package's latest verified download."""
         self.facts = PackageFacts(self, facts)
-        self.removals = UpstreamRemovals(self, self.facts)
+        self.removals = UpstreamRemovals(self, self.facts, detection)
         self.on_omitted = self.removals.record_omitted
         mirrored.on_peer_file = self._note_peer_file
         self.package = CachePolicy(

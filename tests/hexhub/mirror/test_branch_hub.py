@@ -2,12 +2,14 @@
 
 import re
 from datetime import timedelta
+from functools import partial
 
 import pytest
 from aiohttp.web import Response
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
+from hexhub.errors import NotFound
 from hexhub.formats import signing_key
 from hexhub.formats.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
@@ -147,24 +149,40 @@ async def test_another_registry_at_the_url_of_a_hub_is_not_a_hub(world, monkeypa
     node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo")
     await add_rules(node, "retired")
     path, user = "/repo/tarballs/oak-1.0.0.tar", node.hub.nobody
+    await node.hub.hub.mirror.detection.update()
     assert (await user.get(path)).status == 200
+    await node.hub.hub.mirror.flush()
     await node.hub.hub.mirror.detection.update()
     missing = await gate(user, "oak", "9.0.0")
     upstream.statuses["/repo/packages/oak"] = 403
     await world.advance(hours=2)
     assert (missing, (await user.get(path)).status) == ({"unknown"}, 200)
+    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo", offline="true")
+    assert (await node.hub.nobody.get(path)).status == 200
 
 
-@pytest.mark.parametrize("status", [200, 403, 404, 503])
-async def test_an_error_page_does_not_disprove_a_hub(world, status):
-    async def page(_):
+async def test_error_pages_do_not_disprove_a_hub(world):
+    async def page(status, _):
         return Response(status=status, text="maintenance")
 
-    world.upstream.outage = page
     node = await world.start("proxied", upstream_repo_url=f"{world.upstream.url}/repo")
-    for _ in range(2):
+    for number, status in enumerate([404, 200, 404, 200, 403, 403]):
+        world.upstream.outage = partial(page, status)
         await node.hub.hub.mirror.detection.update()
+        await node.hub.nobody.get(f"/repo/packages/other{number}")
     assert node.hub.hub.mirror.detection.is_hub
+
+
+async def test_a_404_does_not_lift_a_central_block(world):
+    path, mirror = "/repo/tarballs/oak-1.1.0.tar", world.branch.hub.hub.mirror
+    for node in (world.central, world.branch):
+        await add_rules(node, "retired")
+    assert (await world.branch.hub.nobody.get(path)).status == 200
+    world.upstream.retire("oak", "1.1.0")
+    await world.advance(minutes=5)
+    assert (await world.branch.hub.nobody.get(path)).status == 403
+    await mirror.verified.removals.evict_if_removed(mirror.copies.get("packages/oak"), NotFound())
+    assert (await world.branch.hub.nobody.get(path)).status == 403
 
 
 @pytest.mark.parametrize("rule", ["deny oak == 1.0.0", "deny oak"])

@@ -216,13 +216,8 @@ async def test_entries_that_an_upstream_hub_filters_are_followed(
     assert await versions_after_serving("1.1.0") == ("1.1.0",)
 
 
-@pytest.mark.parametrize(
-    ("fault", "unflagged"), [("403", State.CONTRADICTED), ("404", State.PRESENT)]
-)
-async def test_stale_release_that_newer_lists_flag_is_contradicted(
-    staff: Staff, fault, unflagged
-) -> None:
-    """A hub returns 403 for a package whose releases are all blocked."""
+@pytest.mark.parametrize("fault", ["403", "404"])
+async def test_stale_release_that_newer_lists_flag_is_contradicted(staff: Staff, fault) -> None:
     pair, mirror = staff.pair, staff.pair.hub.hub.mirror
     mirror.upstream.adjust(replace(mirror.upstream.settings, wait_s=60))
     await pair.author.post(
@@ -231,7 +226,7 @@ async def test_stale_release_that_newer_lists_flag_is_contradicted(
     pair.between.fault, pair.between.only = fault, "packages/"
     pair.hub.clock.ahead += timedelta(minutes=5)
     states = [(await mirror.releases.lookup("pine", each)).state for each in ("1.0.0", "1.1.0")]
-    assert states == [unflagged, State.CONTRADICTED]
+    assert states == [State.PRESENT, State.CONTRADICTED]
 
 
 async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back(
