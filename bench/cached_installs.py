@@ -1,4 +1,4 @@
-"""Benchmark the CPU time per cached mirrored file in the production setup, beside nginx.
+"""Benchmark the CPU time per cached mirrored file in the production setup, compared with nginx.
 
     python -m bench.cached_installs
 

@@ -139,9 +139,10 @@ async def test_the_lists_of_a_paused_hub_prove_no_absence(world, rules):
 
 async def detect(node, attempts):
     mirror = node.hub.hub.mirror
+    (probe,) = [task for task in mirror.tasks() if task.name == "upstream_probe"]
     for _ in range(attempts):
         await mirror.verified.lists(timedelta())
-        await mirror.detection.update()
+        await probe.step()
     return mirror.detection.is_hub
 
 
@@ -180,12 +181,13 @@ async def test_another_registry_at_the_url_of_a_hub_is_not_a_hub(world, monkeypa
     assert (await node.hub.nobody.get(path)).status == 200
 
 
-async def test_error_pages_do_not_disprove_a_hub(world):
+@pytest.mark.parametrize("first", [200, 404])
+async def test_error_pages_do_not_disprove_a_hub(world, first):
     async def page(status, _):
         return Response(status=status, text="maintenance")
 
     node = await world.start("proxied", upstream_repo_url=f"{world.upstream.url}/repo")
-    for number, status in enumerate([404, 200, 403] * MISSES_MAX):
+    for number, status in enumerate([first, 200, 403] * MISSES_MAX):
         world.upstream.outage = partial(page, status)
         await node.hub.hub.mirror.detection.update()
         await node.hub.nobody.get(f"/repo/packages/other{number}")
