@@ -14,7 +14,7 @@ import uvloop
 from aiohttp import ClientSession, TCPConnector, web
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 
 
 @dataclass(frozen=True)

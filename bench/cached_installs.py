@@ -21,7 +21,7 @@ from statistics import median
 from bench import installs, mock_upstream, nodes, tables
 from bench.installs import BURST, PAUSE_S, Deployment, Project
 from bench.nodes import BenchNode
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from tests.support import packages
 
 PROJECTS = installs.PROJECTS[:3]

@@ -30,7 +30,7 @@ from aiohttp import ClientSession
 from bench import bare_proxy, installs, mock_upstream, nginx, nodes, tables
 from bench.installs import Project
 from bench.mock_upstream import VERSION
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S
 
 CONNECTIONS = 32

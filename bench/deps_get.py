@@ -27,7 +27,7 @@ from pathlib import Path
 
 from bench import mock_upstream, nodes, tables
 from bench.installs import PAUSE_S
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from tests.end_to_end.mix import Mix, missing_mix, write_project
 
 LEVELS = [[f"level{level}_dep{number}" for number in range(20)] for level in range(5)]

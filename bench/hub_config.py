@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from hexhub.domain.hub_config.rule_validation import rule_problem
 from hexhub.errors import Malformed
-from hexhub.formats import hub_config_file
+from hexhub.formats.configuration import hub_config_file
 from hexhub.sites.api.hub_config import SIZE_MAX
 
 INPUTS: dict[str, Callable[[int], str]] = {

@@ -30,7 +30,7 @@ from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from bench import bare_proxy, mock_upstream, nodes, tables
 from bench.mock_upstream import VERSION, MockUpstream
 from bench.nodes import BenchNode
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from hexhub.mirror.client.upstream import UpstreamSettings
 from tests.end_to_end import balancers
 

@@ -22,7 +22,7 @@ from pathlib import Path
 from bench.vocabulary import LICENSES, NOUNS, PREFIXES, SAYINGS, SUFFIXES
 from cluster import NoQuorum, OutcomeUnknown, Record, Store, Transaction
 from hexhub import config
-from hexhub.formats import tarball
+from hexhub.formats.packages import tarball
 from hexhub.hub import Hub
 from hexhub.node import app
 from hexhub.schema import (

@@ -20,8 +20,8 @@ from bench import load
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.projects import projects
-from hexhub.formats import osv
-from hexhub.formats.lockfile import LockedRelease
+from hexhub.formats.advisories import osv
+from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.schema import PUBLIC, ProjectLock, Release
 from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub import hubs

@@ -30,7 +30,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from bench import nginx, nodes, tables, wrk
 from bench.http import incompressible
 from bench.nodes import BenchNode
-from hexhub.formats import registry as wire, registry_chunks
+from hexhub.formats.repository import registry as wire, registry_chunks
 from hexhub.mirror.signatures import verification
 from hexhub.repositories import signing
 from tests.support import packages

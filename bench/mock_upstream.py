@@ -16,7 +16,8 @@ from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
 from bench import nodes
-from hexhub.formats import registry as wire, tarball
+from hexhub.formats.packages import tarball
+from hexhub.formats.repository import registry as wire
 from tests.support import packages
 
 LISTED = 25_000

@@ -24,7 +24,12 @@ from pathlib import Path
 
 from bench import hub_config, nodes, tables
 from hexhub.errors import Malformed
-from hexhub.formats import erlang_text, git_protocol, html_text, license_terms, lockfile, osv
+from hexhub.formats.advisories import osv
+from hexhub.formats.dependencies import lockfile
+from hexhub.formats.git import git_protocol
+from hexhub.formats.licenses import license_terms
+from hexhub.formats.terms import erlang_text
+from hexhub.formats.text import html_text
 from hexhub.http import bodies
 from hexhub.search.sources import PAGE_MAX
 from hexhub.sites.api import hub_config as api_hub_config

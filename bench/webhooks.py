@@ -27,7 +27,7 @@ from cluster import Transaction
 from hexhub import config
 from hexhub.domain.core import audit
 from hexhub.domain.webhooks import webhooks
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.hub import Hub
 from hexhub.node import app
 from hexhub.schema import Delivery

@@ -28,9 +28,9 @@ from hexhub.domain.auth.tokens import Mint
 from hexhub.domain.operations import member_settings
 from hexhub.domain.publishing import admission
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.formats import sealed
-from hexhub.formats.access_token import TokenKey
-from hexhub.formats.ip_addresses import Network
+from hexhub.formats.crypto import sealed
+from hexhub.formats.crypto.access_token import TokenKey
+from hexhub.formats.network.ip_addresses import Network
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter

@@ -9,7 +9,7 @@ import ipaddress
 from collections.abc import Mapping
 from typing import Protocol
 
-from hexhub.formats.strictness import allows_more
+from hexhub.formats.configuration.strictness import allows_more
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 

@@ -34,7 +34,7 @@ from hexhub.backup import (
 )
 from hexhub.domain.core import settings
 from hexhub.errors import Malformed
-from hexhub.formats import sealed, signing_key
+from hexhub.formats.crypto import sealed, signing_key
 from hexhub.schema import schema
 
 CHUNK = 1 << 20

@@ -7,7 +7,7 @@ import secrets
 from cluster import Store, View
 from hexhub.derived import table_scans
 from hexhub.domain.operations import secret_rotation
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 
 
 def _nonce() -> bytes:

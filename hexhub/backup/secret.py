@@ -6,7 +6,7 @@ import hashlib
 
 from hexhub.backup import InvalidBackup
 from hexhub.errors import Malformed
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.schema import schema
 
 SALT_SIZE = 16

@@ -35,7 +35,7 @@ from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
 from hexhub.errors import HubError, StateConflict
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from hexhub.schema import schema
 from hexhub.storage import Storage, ledger
 from hexhub.storage.replica_cache import bulk_reads

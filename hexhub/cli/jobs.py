@@ -15,7 +15,7 @@ from hexhub.cli.mirroring import upstream
 from hexhub.cli.packages import publishing, removals, retention
 from hexhub.cli.remote import job_polling
 from hexhub.cli.server import secret
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 
 
 @click.group("job", cls=CommandGroup)

@@ -11,8 +11,9 @@ import msgspec
 
 from hexhub.domain.hub_config.rule_validation import rule_problem
 from hexhub.errors import Malformed
-from hexhub.formats import hub_config_file, text_file
-from hexhub.formats.hub_config_file import Hook, HubFile, Secret
+from hexhub.formats.configuration import hub_config_file
+from hexhub.formats.configuration.hub_config_file import Hook, HubFile, Secret
+from hexhub.formats.text import text_file
 
 FILE_MAX = 16 * 1024 * 1024
 SECRET_MAX = 4096

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hexhub.config.settings import Declaration, declared
 from hexhub.config.sources import PREFIX
-from hexhub.formats.strictness import INHERITED
+from hexhub.formats.configuration.strictness import INHERITED
 
 BEGIN = "<!-- settings: printed by `hexhub config reference` -->"
 

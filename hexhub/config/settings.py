@@ -19,9 +19,9 @@ from urllib.parse import urlsplit
 
 from hexhub.config import values as v
 from hexhub.config.values import Network, Secret
-from hexhub.formats.rate_limits import RateLimits
-from hexhub.formats.s3_url import S3Url
-from hexhub.formats.spelling import suggestion
+from hexhub.formats.configuration.rate_limits import RateLimits
+from hexhub.formats.configuration.s3_url import S3Url
+from hexhub.formats.text.spelling import suggestion
 
 Known = Mapping[str, Any]
 Scope = Literal["node", "cluster", "voters", "each member", "each voter", "enforced"]

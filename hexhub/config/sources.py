@@ -15,8 +15,8 @@ from pathlib import Path
 from hexhub.config.launch import Launch
 from hexhub.config.settings import Declaration, declared
 from hexhub.errors import CannotStart, Malformed
-from hexhub.formats import text_file
-from hexhub.formats.spelling import nearest
+from hexhub.formats.text import text_file
+from hexhub.formats.text.spelling import nearest
 
 PREFIX = "HEXHUB_"
 _FILE = "_file"

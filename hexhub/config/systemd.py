@@ -15,7 +15,7 @@ from hexhub.config.data_directories import home_from_environment
 from hexhub.config.launch import Launch, Variable, variables_of_options
 from hexhub.config.sources import read
 from hexhub.errors import CannotStart
-from hexhub.formats import text_file
+from hexhub.formats.text import text_file
 
 USER = "hexhub"
 

@@ -13,9 +13,9 @@ from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
 from hexhub.errors import Malformed
-from hexhub.formats import mail_server, s3_url
-from hexhub.formats.rate_limits import RateLimits, parse as parse_rate_limits
-from hexhub.formats.spelling import suggestion
+from hexhub.formats.configuration import mail_server, s3_url
+from hexhub.formats.configuration.rate_limits import RateLimits, parse as parse_rate_limits
+from hexhub.formats.text.spelling import suggestion
 
 STARS = "********"
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network

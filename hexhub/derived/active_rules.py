@@ -14,7 +14,7 @@ from cluster import Change
 from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import RefusedByRule
-from hexhub.formats.rule_names import display_name
+from hexhub.formats.configuration.rule_names import display_name
 from hexhub.schema import Advisory, Rule
 
 if TYPE_CHECKING:

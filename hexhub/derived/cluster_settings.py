@@ -19,7 +19,7 @@ from hexhub.clock import Clock
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.domain.operations import member_settings, setting_differences
 from hexhub.domain.operations.member_settings import EffectiveValue, Published
-from hexhub.formats.strictness import REQUIRED_GROUP
+from hexhub.formats.configuration.strictness import REQUIRED_GROUP
 from hexhub.schema import MemberSettings
 from hexhub.task_runner import Task
 

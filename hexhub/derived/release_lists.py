@@ -18,7 +18,7 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import packages, registry
 from hexhub.domain.core import provenance
-from hexhub.formats.version import SortKey, sort_key
+from hexhub.formats.packages.version import SortKey, sort_key
 from hexhub.schema import Package, Release
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from hexhub.errors import (
     TooManyRequests,
     Unauthenticated,
 )
-from hexhub.formats.git_names import NETRC_LOGIN
+from hexhub.formats.git.git_names import NETRC_LOGIN
 from hexhub.http import client_workarounds, otp, stale_permissions
 from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import Grant

@@ -24,7 +24,9 @@ from hexhub.errors import (
     TooLarge,
     Unavailable,
 )
-from hexhub.formats import bounded_json, erlang_external, multipart
+from hexhub.formats.network import multipart
+from hexhub.formats.terms import erlang_external
+from hexhub.formats.text import bounded_json
 from hexhub.http.call import Call
 from hexhub.storage import Spooled
 

@@ -12,7 +12,7 @@ from aiohttp.web import BaseRequest, StreamResponse
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
-from hexhub.formats import ip_addresses
+from hexhub.formats.network import ip_addresses
 from hexhub.schema import Session
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ from yarl import URL
 from cluster import ClusterError, Member, Node
 from cluster.streams import FrameReader, FrameWriter, StreamPeer
 from hexhub.errors import MemberTooOld, NoResponse, NotFound, Unavailable
-from hexhub.formats.ip_addresses import PROXY_HEADERS
+from hexhub.formats.network.ip_addresses import PROXY_HEADERS
 from hexhub.http import bodies
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call

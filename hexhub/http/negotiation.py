@@ -9,7 +9,7 @@ import msgspec
 from aiohttp.web import BaseRequest
 
 from hexhub.errors import Unacceptable
-from hexhub.formats import erlang_external
+from hexhub.formats.terms import erlang_external
 
 JSON, ERLANG = "json", "erlang"
 

@@ -8,7 +8,7 @@ from cluster import ClusterError, View
 from hexhub.domain.accounts import users, viewers
 from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Organization
 

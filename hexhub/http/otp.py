@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from hexhub.domain.accounts import two_factor
 from hexhub.errors import Forbidden, Malformed, TooManyRequests, Unauthenticated, Unavailable
-from hexhub.formats import one_time_password, sealed
+from hexhub.formats.crypto import one_time_password, sealed
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.limits.failed_attempts import OTP_OF_IP, OTP_OF_USER

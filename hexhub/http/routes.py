@@ -19,7 +19,7 @@ from urllib.parse import unquote_to_bytes
 from aiohttp.web import BaseRequest, StreamResponse
 
 from hexhub.errors import BadRequest
-from hexhub.formats.rate_limits import READ, WRITE
+from hexhub.formats.configuration.rate_limits import READ, WRITE
 from hexhub.http.call import Call
 
 Handler: TypeAlias = Callable[[Call], Awaitable[StreamResponse]]
@@ -66,7 +66,7 @@ class Route:
     when: Condition | None = None
     """A further condition on the request; routes of one path are tried in order."""
     group: str = READ
-    """The rate limit group; see formats/rate_limits.py."""
+    """The rate limit group; see formats/configuration/rate_limits.py."""
 
 
 class Routes:

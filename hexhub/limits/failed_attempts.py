@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 
 from cachetools import LRUCache
 
-from hexhub.formats import ip_addresses
+from hexhub.formats.network import ip_addresses
 
 GUESSERS_MAX = 50_000
 

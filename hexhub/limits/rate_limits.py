@@ -16,9 +16,9 @@ import msgspec
 
 from cluster import Change
 from hexhub.domain.operations import networks
-from hexhub.formats import ip_addresses
-from hexhub.formats.ip_addresses import Address, Network
-from hexhub.formats.rate_limits import READ, RateLimits
+from hexhub.formats.configuration.rate_limits import READ, RateLimits
+from hexhub.formats.network import ip_addresses
+from hexhub.formats.network.ip_addresses import Address, Network
 from hexhub.schema import KnownNetwork
 
 if TYPE_CHECKING:

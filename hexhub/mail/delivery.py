@@ -9,7 +9,7 @@ from email.message import EmailMessage
 import aiosmtplib
 
 from hexhub.domain.core.mail_queue import Failure
-from hexhub.formats.mail_server import MailServer
+from hexhub.formats.configuration.mail_server import MailServer
 from hexhub.outbound import trust_store
 
 TIMEOUT_S = 30.0

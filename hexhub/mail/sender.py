@@ -22,7 +22,7 @@ import structlog
 
 from cluster import Change
 from hexhub.domain.core import mail_queue
-from hexhub.formats import mail_server
+from hexhub.formats.configuration import mail_server
 from hexhub.mail.delivery import Connection
 from hexhub.mail.text import render_email
 from hexhub.schema import Mail

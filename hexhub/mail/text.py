@@ -15,8 +15,8 @@ from jinja2 import Environment, PackageLoader, StrictUndefined, TemplateError
 
 from hexhub import snippets
 from hexhub.domain.core import mail_queue
-from hexhub.formats.control_characters import without_controls
-from hexhub.formats.defang import defang
+from hexhub.formats.text.control_characters import without_controls
+from hexhub.formats.text.defang import defang
 from hexhub.schema import PUBLIC
 
 SUBJECT_PREFIX = "HexHub - "

@@ -23,7 +23,7 @@ from hexhub.domain.operations import cached_files
 from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
-from hexhub.formats import registry as wire, resource_path
+from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache

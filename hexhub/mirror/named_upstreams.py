@@ -18,7 +18,7 @@ from cluster import Change
 from hexhub.domain.core import encryption
 from hexhub.domain.operations import cached_files, upstreams
 from hexhub.errors import HubError, NotFound
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from hexhub.mirror.client.upstream import Upstream, UpstreamSettings
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.operations import repository_check

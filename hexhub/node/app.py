@@ -30,8 +30,8 @@ from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import secret_rotation
 from hexhub.errors import CannotStart, Invalid, NotFound
-from hexhub.formats import sealed
-from hexhub.formats.access_token import TokenKey
+from hexhub.formats.crypto import sealed
+from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.http import forwarding, stale_permissions
 from hexhub.http.dispatch import Dispatcher, Log
 from hexhub.http.request_log import RequestLog
@@ -95,7 +95,7 @@ from hexhub.sites import (
     sources as source_site,
     web,
 )
-from hexhub.sites.shared import hub_config
+from hexhub.sites.shared.configuration import hub_config
 from hexhub.storage import Storage
 from hexhub.storage.backends import backfill_target_of
 from hexhub.storage.backfill import Backfill

@@ -20,7 +20,8 @@ from hexhub.node import (
     storage_tasks,
 )
 from hexhub.node.state_watcher import StateWatcher
-from hexhub.sites.shared import cluster_join_audit, hub_config
+from hexhub.sites.shared.configuration import hub_config
+from hexhub.sites.shared.membership import cluster_join_audit
 from hexhub.task_runner import Task
 from hexhub.tasks import (
     audit_chain,

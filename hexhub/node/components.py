@@ -23,7 +23,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.errors import CannotStart, Unavailable
-from hexhub.formats.s3_url import S3Url
+from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider, ProviderSettings
 from hexhub.outbound.http_client import Client

@@ -9,7 +9,7 @@ from hexhub import empty_node
 from hexhub.backup import copied_tables
 from hexhub.config import Config
 from hexhub.hub import Hub
-from hexhub.sites.shared import takeovers
+from hexhub.sites.shared.operations import takeovers
 from hexhub.task_runner import Task
 
 INTERVAL_S = 3.0

@@ -14,10 +14,10 @@ from hexhub.config import hub_config_files
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import applied_files, batches
 from hexhub.errors import Errors, HubError, Invalid, Malformed, MemberTooOld, StateConflict
-from hexhub.formats.hub_config_file import HubFile
+from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.hub import Hub
 from hexhub.schema import AppliedFile
-from hexhub.sites.shared.hub_config import apply
+from hexhub.sites.shared.configuration.hub_config import apply
 from hexhub.task_runner import Task
 
 POLL_INTERVAL_S = 5.0

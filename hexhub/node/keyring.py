@@ -17,7 +17,7 @@ from hexhub.config import Config
 from hexhub.domain.core import encryption, settings
 from hexhub.domain.operations import signing_keys
 from hexhub.errors import CannotStart, Malformed
-from hexhub.formats import sealed, signing_key
+from hexhub.formats.crypto import sealed, signing_key
 from hexhub.local import private_files
 
 

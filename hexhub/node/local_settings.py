@@ -14,9 +14,9 @@ from cluster.discovery import is_loopback
 from hexhub.config import DEFAULT, Config, Secret, declared, hub_config_files
 from hexhub.config.settings import Declaration, format_value
 from hexhub.domain.operations.member_settings import EffectiveValue
-from hexhub.formats import sealed
-from hexhub.formats.rate_limits import RateLimits
-from hexhub.formats.strictness import INHERITED
+from hexhub.formats.configuration.rate_limits import RateLimits
+from hexhub.formats.configuration.strictness import INHERITED
+from hexhub.formats.crypto import sealed
 from hexhub.schema import LocalValue, MemberSettings
 
 TEXT_LENGTH_MAX = 300

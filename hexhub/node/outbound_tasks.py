@@ -8,7 +8,7 @@ from dataclasses import replace
 from hexhub.derived import assignment
 from hexhub.domain.operations import copied_hubs
 from hexhub.domain.operations.member_settings import Published, derive_effective
-from hexhub.formats.strictness import REQUIRED_GROUP
+from hexhub.formats.configuration.strictness import REQUIRED_GROUP
 from hexhub.hub import Hub
 from hexhub.schema import LocalValue
 from hexhub.task_runner import Task

@@ -16,7 +16,7 @@ import structlog
 from hexhub.config import DEFAULT, Config, check_listening, declared
 from hexhub.domain.operations.member_settings import EffectiveValue
 from hexhub.errors import CannotStart
-from hexhub.formats.strictness import INHERITED
+from hexhub.formats.configuration.strictness import INHERITED
 from hexhub.hub import AccessSettings, Hub, ReloadResult
 from hexhub.node import branding
 from hexhub.node.components import provider_settings

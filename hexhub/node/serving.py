@@ -44,7 +44,7 @@ from hexhub.node.reloading import SettingsReloader
 from hexhub.node.saved_lists import saved_lists
 from hexhub.node.startup_message import print_banner
 from hexhub.sites import operator as operator_site
-from hexhub.sites.shared import cluster_members
+from hexhub.sites.shared.membership import cluster_members
 from hexhub.task_runner import Task, TaskRunner
 from hexhub.telemetry import logs
 

@@ -25,7 +25,8 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import copied_hubs
 from hexhub.errors import HubError
 from hexhub.hub import Hub
-from hexhub.sites.shared import cluster_members, takeovers
+from hexhub.sites.shared.membership import cluster_members
+from hexhub.sites.shared.operations import takeovers
 from hexhub.task_runner import Task
 
 INTERVAL_S = 2.0

@@ -33,7 +33,7 @@ from aiohttp.resolver import ThreadedResolver
 from cachetools import LRUCache
 from yarl import URL
 
-from hexhub.formats import retry_after
+from hexhub.formats.network import retry_after
 from hexhub.outbound import trust_store
 from hexhub.outbound.proxies import proxy_for
 

@@ -18,7 +18,7 @@ import msgspec
 from hexhub.derived.package_values import Name, PerPackage
 from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.catalog import registry
-from hexhub.formats import envelope, registry as wire
+from hexhub.formats.repository import envelope, registry as wire
 from hexhub.schema import Package
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import hosted_verdicts, registry
 from hexhub.domain.rules.release_rules import ALLOWED, Blocked, RuleSet, Verdict
 from hexhub.errors import NotFound
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey

@@ -2,7 +2,7 @@
 
 Everything is keyed by tarball checksum, so nothing needs invalidation. Callers check access.
 
-A tarball's objects are encoded on a thread (`formats/git_objects.py`) into a pack in
+A tarball's objects are encoded on a thread (`formats/git/git_objects.py`) into a pack in
 `storage/unpacked/`, which a removal erases. A fetch streams the cached entries without deltas or
 duplicates.
 """

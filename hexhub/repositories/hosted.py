@@ -23,7 +23,8 @@ from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import registry
 from hexhub.domain.rules import policies
 from hexhub.errors import NotFound
-from hexhub.formats import attestation, registry as wire
+from hexhub.formats.crypto import attestation
+from hexhub.formats.repository import registry as wire
 from hexhub.repositories import SignedResource
 from hexhub.repositories.chunks import Chunks
 from hexhub.repositories.registry_key import RegistryKey, affects_key

@@ -31,8 +31,8 @@ from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import ALLOWED, Blocked, Verdict
 from hexhub.errors import HubError
-from hexhub.formats.lockfile import LockedRelease
-from hexhub.formats.registry_values import RegistryPackage, RegistryRelease
+from hexhub.formats.dependencies.lockfile import LockedRelease
+from hexhub.formats.repository.registry_values import RegistryPackage, RegistryRelease
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
 from hexhub.timings import Timings
 

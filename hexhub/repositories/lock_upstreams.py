@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from hexhub.domain.catalog import packages
 from hexhub.domain.rules.known_package import State
 from hexhub.errors import HubError
-from hexhub.formats.lockfile import LockedRelease
+from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.mirror.releases.release_status import REFRESH_AFTER
 from hexhub.schema import PUBLIC, Package
 

@@ -16,7 +16,7 @@ from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.release_rules import Blocked
 from hexhub.errors import HubError
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases import offline

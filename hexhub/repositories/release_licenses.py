@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING
 from cachetools import LRUCache
 
 from hexhub.errors import HubError
-from hexhub.formats.version import is_stable
+from hexhub.formats.packages.version import is_stable
 from hexhub.mirror.releases.upstream_licenses import licenses_in_tarball
 
 if TYPE_CHECKING:
-    from hexhub.formats.registry_values import RegistryPackage
+    from hexhub.formats.repository.registry_values import RegistryPackage
     from hexhub.mirror.mirror import Mirror
     from hexhub.storage import Storage
 

@@ -15,8 +15,8 @@ from cachetools import LRUCache
 
 from hexhub.domain.rules.release_rules import Blocked
 from hexhub.errors import RefusedByRule
-from hexhub.formats import registry as wire
-from hexhub.formats.rule_names import display_name
+from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.repository import registry as wire
 from hexhub.repositories import SignedResource
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ class PolicyOverride(Value, kw_only=True):
     """An exception to a dependency policy.
 
     `action` and `retirement_reason` are lowercase member names of `OverrideAction` and
-    `RetirementReason` in `formats.registry`.
+    `RetirementReason` in `formats.repository.registry`.
     """
 
     action: str

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 import msgspec
 
 from hexhub.errors import TooLarge
-from hexhub.formats import bounded_json, html_text
+from hexhub.formats.text import bounded_json, html_text
 from hexhub.storage.unpacked import Pack
 
 ITEMS_MAX = 20_000

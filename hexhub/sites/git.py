@@ -23,17 +23,18 @@ from hexhub.errors import (
     TooLarge,
     Unauthenticated,
 )
-from hexhub.formats import git_protocol
-from hexhub.formats.git_protocol import FetchRequest
-from hexhub.formats.rate_limits import READ
-from hexhub.formats.version import sort_key
+from hexhub.formats.configuration.rate_limits import READ
+from hexhub.formats.git import git_protocol
+from hexhub.formats.git.git_protocol import FetchRequest
+from hexhub.formats.packages.version import sort_key
 from hexhub.http import auth, bodies, responses
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.repositories.git_remotes import Commits
 from hexhub.schema import PUBLIC, Downloads, Release
-from hexhub.sites.shared import archives, git_releases
+from hexhub.sites.shared.catalog import git_releases
+from hexhub.sites.shared.content import archives
 
 READER = Access("who may fetch from the repository")
 REMOTE = "/git/{repository}/{name}"

@@ -9,13 +9,15 @@ from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import Forbidden, HubError, Unauthenticated
-from hexhub.formats import ip_addresses
-from hexhub.formats.admin_requests import NODE_HEADER
+from hexhub.formats.network import ip_addresses
+from hexhub.formats.network.admin_requests import NODE_HEADER
 from hexhub.http import auth, forwarding, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.metrics.page import CONTENT_TYPE
-from hexhub.sites.shared import admin_networks, cluster_members, cluster_requests, health_checks
+from hexhub.sites.shared.accounts import admin_networks
+from hexhub.sites.shared.membership import cluster_members, cluster_requests
+from hexhub.sites.shared.operations import health_checks
 
 ANYONE = Access("anyone")
 ADMINISTRATOR = Access("an administrator", credentials=True, permission="write")

@@ -18,7 +18,7 @@ from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import Forbidden, HubError, NotFound, Unauthenticated
-from hexhub.formats import resource_path
+from hexhub.formats.repository import resource_path
 from hexhub.http import auth, client_workarounds, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Route, Routes
@@ -26,7 +26,8 @@ from hexhub.mirror.client.hub_detection import HUB_KEY_TYPE
 from hexhub.schema import PUBLIC, Policy
 from hexhub.sites import repo_mirror
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
-from hexhub.sites.shared import archives, visibility
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.content import archives
 
 READER = Access("who may fetch from the repository")
 ANYONE = Access("anyone")

@@ -11,7 +11,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.derived import invalidation
 from hexhub.derived.change_counters import UPSTREAM_LISTS, Stamp
 from hexhub.errors import NotFound, NotLicensed, RefusedByRule
-from hexhub.formats import resource_path
+from hexhub.formats.repository import resource_path
 from hexhub.http import blobs, responses
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh

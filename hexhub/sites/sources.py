@@ -25,11 +25,13 @@ from hexhub.errors import (
     Unauthenticated,
     Unreachable,
 )
-from hexhub.formats import build_downloads, git_protocol, outbound_url, time_budgets
-from hexhub.formats.build_downloads import DownloadPlan
-from hexhub.formats.lockfile import Lock
-from hexhub.formats.outbound_url import OutboundUrl
-from hexhub.formats.rate_limits import READ
+from hexhub.formats.configuration.rate_limits import READ
+from hexhub.formats.dependencies import build_downloads
+from hexhub.formats.dependencies.build_downloads import DownloadPlan
+from hexhub.formats.dependencies.lockfile import Lock
+from hexhub.formats.git import git_protocol
+from hexhub.formats.network import outbound_url, time_budgets
+from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.http import auth, blobs, bodies, responses
 from hexhub.http.call import Call
 from hexhub.http.client_url import client_url
@@ -42,7 +44,8 @@ from hexhub.mirror.sources.origin import NeedsCredentials
 from hexhub.mirror.sources.repositories import COMMIT
 from hexhub.schema import PUBLIC, SourceFile, SourceRepository
 from hexhub.sites import repo_mirror
-from hexhub.sites.shared import projects_locks, source_content
+from hexhub.sites.shared.configuration import source_content
+from hexhub.sites.shared.projects import projects_locks
 
 READER = Access("who may read the mirror")
 ANYONE = Access("anyone")

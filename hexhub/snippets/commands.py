@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hexhub.formats.shell import quote_argument
+from hexhub.formats.text.shell import quote_argument
 from hexhub.snippets import recipes
 from hexhub.snippets.target import KEY_PLACEHOLDER, Target
 

@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 
 from hexhub.domain.catalog import snippets as dependencies
-from hexhub.formats import git_names
+from hexhub.formats.git import git_names
 from hexhub.schema import Release
 from hexhub.snippets import commands, setup_script
 from hexhub.snippets.target import Target

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hexhub.formats import git_names
+from hexhub.formats.git import git_names
 from hexhub.snippets import setup_script
 from hexhub.snippets.target import KEY_PLACEHOLDER, Target
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.files import sync_directory
-from hexhub.formats.checksum import sha256
+from hexhub.formats.crypto.checksum import sha256
 
 MARK = b"HxO\x01"
 """The magic number of a record. The last byte is the format version."""

@@ -29,7 +29,7 @@ import structlog
 from cluster import ClusterError, Member, NoQuorum
 from hexhub.clock import Clock
 from hexhub.errors import HubError, Malformed, NotFound, StorageFull, Unavailable
-from hexhub.formats.checksum import sha256
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.fetch_queue import FetchQueue

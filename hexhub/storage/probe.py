@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from cluster import ClusterError
 from hexhub.errors import HubError
-from hexhub.formats.checksum import sha256
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import Storage
 from hexhub.storage.guard import scratch_object
 from hexhub.storage.hybrid import HybridStorage

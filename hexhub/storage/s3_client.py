@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from hexhub.errors import CannotStart
-from hexhub.formats.s3_url import S3Url
+from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.outbound import trust_store
 
 TRIES = 5

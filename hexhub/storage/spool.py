@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from hexhub.errors import TooLarge, Unavailable
-from hexhub.formats.checksum import sha256
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.damage import Damaged
 from hexhub.storage.local import CHUNK, translate_write_error

@@ -15,7 +15,7 @@ from hexhub import __version__
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core import audit
 from hexhub.errors import Malformed, Unavailable
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from hexhub.outbound import http_client
 from hexhub.task_runner import Task, describe
 

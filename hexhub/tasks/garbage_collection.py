@@ -19,7 +19,7 @@ from cluster import Node
 from hexhub.derived import table_scans
 from hexhub.domain.operations import cached_files
 from hexhub.errors import HubError, Malformed
-from hexhub.formats import envelope, registry_chunks
+from hexhub.formats.repository import envelope, registry_chunks
 from hexhub.mirror.signatures.verification import PAYLOAD_SIZE_MAX, RESOURCE_SIZE_MAX
 from hexhub.schema import PUBLIC, CachedFile, NamedUpstream
 from hexhub.storage import Storage

@@ -38,7 +38,7 @@ from hexhub.tasks import operations
 if TYPE_CHECKING:
     from cluster import Node
     from hexhub.domain.projects.lock_findings import CheckedRelease
-    from hexhub.formats.lockfile import LockedRelease
+    from hexhub.formats.dependencies.lockfile import LockedRelease
 
 LOOK_EVERY_S = 5.0
 SETTLE_S = 2.0

@@ -26,7 +26,7 @@ from hexhub.domain.sso import (
     scim,
 )
 from hexhub.domain.sso.groups_claim import Groups
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.oidc.openid import BadToken, IssuerUnavailable
 from hexhub.oidc.sso import InvalidGrant, Provider, ProviderSettings, RequestRejected, SignInError
 from hexhub.schema import Identity

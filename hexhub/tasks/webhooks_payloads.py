@@ -8,8 +8,8 @@ import msgspec
 
 from hexhub.domain.core import events
 from hexhub.domain.webhooks import webhooks
-from hexhub.formats import webhooks_chat
-from hexhub.formats.control_characters import without_controls
+from hexhub.formats.network import webhooks_chat
+from hexhub.formats.text.control_characters import without_controls
 from hexhub.schema import PUBLIC, AuditRecord, Delivery, Hook
 
 GONE = frozenset(

@@ -26,7 +26,8 @@ from hexhub.clock import Clock
 from hexhub.domain.webhooks import deliveries, webhooks
 from hexhub.domain.webhooks.deliveries import Outcome
 from hexhub.errors import Malformed
-from hexhub.formats import sealed, webhooks_signature
+from hexhub.formats.crypto import sealed
+from hexhub.formats.network import webhooks_signature
 from hexhub.outbound.http_client import Client, NotAllowed, NotPublic, is_public, retry_after_s
 from hexhub.schema import Delivery, Hook
 from hexhub.task_runner import Task

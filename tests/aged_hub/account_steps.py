@@ -7,7 +7,7 @@ import json
 
 from hexhub import schema as s
 from hexhub.domain.core import mail_queue
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.http import otp
 from tests.aged_hub.site import ORG, Site, query_of
 from tests.hexhub import grants

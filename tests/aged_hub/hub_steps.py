@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from hexhub import schema as s
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.cached_files import with_path
-from hexhub.formats.checksum import sha256
+from hexhub.formats.crypto.checksum import sha256
 from tests.aged_hub.nodes import eventually
 from tests.aged_hub.site import Site
 from tests.hexhub.hubs import Person

@@ -8,7 +8,7 @@ from random import Random
 
 from bench import load
 from hexhub.domain.catalog.registry import sorted_releases
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 from hexhub.schema import PUBLIC, Package, Release
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub

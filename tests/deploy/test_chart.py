@@ -13,7 +13,7 @@ import yaml
 
 from hexhub.config import describe, load
 from hexhub.domain.hub_config import config_items
-from hexhub.formats import hub_config_file
+from hexhub.formats.configuration import hub_config_file
 from tests.programs import cannot
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -13,7 +13,8 @@ import pytest
 import yaml
 
 from hexhub.config import Config, load
-from hexhub.formats import hub_config_file, time_budgets
+from hexhub.formats.configuration import hub_config_file
+from hexhub.formats.network import time_budgets
 from tests.deploy import kube_api
 from tests.deploy.test_chart import CHART, ROOT, SETS, egress
 from tests.programs import require

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from hexhub.config import check_listening, describe, load
-from hexhub.formats import mail_server
+from hexhub.formats.configuration import mail_server
 from hexhub.node import app, components, serving
 from tests.programs import require
 

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
 from cryptography.hazmat.primitives.hashes import SHA512
 
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from tests.end_to_end.blocking_proxy import default_proxy
 from tests.end_to_end.mix import mix_home
 from tests.programs import FRUGAL_ERLANG

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from hexhub.formats import lockfile
+from hexhub.formats.dependencies import lockfile
 from tests.end_to_end import hex_clients
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.test_mirror import mirroring

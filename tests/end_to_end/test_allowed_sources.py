@@ -12,7 +12,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from hexhub.formats.build_downloads import PLATFORMS, tool_url
+from hexhub.formats.dependencies.build_downloads import PLATFORMS, tool_url
 from hexhub.snippets import Target, render
 from tests import programs
 from tests.end_to_end import balancers, hex_clients

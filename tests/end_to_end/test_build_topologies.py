@@ -6,7 +6,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from hexhub.formats import time_budgets
+from hexhub.formats.network import time_budgets
 from tests.end_to_end import balancers
 from tests.end_to_end.test_allowed_sources import nif_package
 from tests.end_to_end.test_complete_setup import ORIGINS, assert_builds, fetched, running_lab

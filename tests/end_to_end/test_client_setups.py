@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hexhub.formats.tarball import read_metadata
+from hexhub.formats.packages.tarball import read_metadata
 from tests.deploy.test_gen_config import generated
 from tests.end_to_end import balancers, hex_clients
 from tests.end_to_end.blocking_proxy import blocking_proxy

@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from tests import programs
 from tests.end_to_end import hex_clients, rebar3
 from tests.end_to_end.blocking_proxy import blocking_proxy

@@ -18,7 +18,7 @@ import pytest
 
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.test_mirror import mirroring
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.support.node import ROOT, RunningNode
 from tests.support.packages import mix_project, tarball
 

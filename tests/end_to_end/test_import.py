@@ -13,14 +13,15 @@ from typing import Any
 
 import pytest
 
-from hexhub.formats import envelope, registry, signing_key
-from hexhub.formats.registry_values import (
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.packages.tarball import read
+from hexhub.formats.repository import envelope, registry
+from hexhub.formats.repository.registry_values import (
     RegistryPackage,
     RegistryRelease,
     Retired,
     RetirementReason,
 )
-from hexhub.formats.tarball import read
 from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.packages import docs, package
 from tests.support.node import ROOT, RunningNode, run

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.formats.build_downloads import PLATFORMS
+from hexhub.formats.dependencies.build_downloads import PLATFORMS
 from hexhub.snippets import Target, render
 from tests import programs
 from tests.end_to_end import hex_clients

@@ -8,7 +8,8 @@ import signal
 
 import pytest
 
-from hexhub.formats import envelope, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import envelope
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
 from tests.support import members

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from hexhub.snippets import Target, render
 from tests.end_to_end import balancers, hex_clients
 from tests.end_to_end.mix import Mix, write_project

@@ -11,7 +11,7 @@ import pyotp
 from hexhub.domain.accounts import sessions, two_factor
 from hexhub.domain.auth import device_codes
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.http import otp
 from tests.hexhub.hubs import Answer, Person, TestHub
 

@@ -29,7 +29,8 @@ from hexhub import config
 from hexhub.domain.accounts import organizations, users
 from hexhub.domain.auth import keys
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats import erlang_external, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.terms import erlang_external
 from hexhub.http.listening import bind
 from hexhub.http.readers.supervisor import Readers
 from hexhub.hub import Hub

@@ -10,7 +10,7 @@ from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from tests.hexhub import faults, hubs
 from tests.hexhub.faults import Faults
 from tests.hexhub.hubs import Person, TestHub

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry as wire
 from tests.hexhub.hubs import Person, TestHub
 
 SIZE_MAX = 16 * 1024 * 1024

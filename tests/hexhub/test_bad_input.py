@@ -17,7 +17,7 @@ import pytest_asyncio
 from cryptography.hazmat.primitives.asymmetric import rsa
 
 from hexhub.errors import CannotStart
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from tests.hexhub import hubs
 from tests.hexhub.formats import golden
 from tests.hexhub.hubs import Answer, Person, TestHub

@@ -16,8 +16,8 @@ from hexhub.domain.catalog import advisories, registry
 from hexhub.domain.core import audit
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.projects import projects
-from hexhub.formats import registry as wire
-from hexhub.formats.version import sort_key
+from hexhub.formats.packages.version import sort_key
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import (
     PUBLIC,
     Advisory,

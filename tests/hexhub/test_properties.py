@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, example, given, settings, strategies as st
 
-from hexhub.formats import erlang_external
+from hexhub.formats.terms import erlang_external
 from hexhub.schema import Key
 from tests.hexhub import hubs
 from tests.hexhub.hubs import AGENT, ERLANG, Person, TestHub

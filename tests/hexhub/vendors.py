@@ -4,7 +4,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package

@@ -29,11 +29,13 @@ from hexhub.domain.publishing import admission, approvals, candidates, docs, sec
 from hexhub.domain.sso import group_roles, scim
 from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.domain.webhooks import webhooks
-from hexhub.formats import osv, sealed, tarball
-from hexhub.formats.lockfile import LockedRelease
+from hexhub.formats.advisories import osv
+from hexhub.formats.crypto import sealed
+from hexhub.formats.dependencies.lockfile import LockedRelease
+from hexhub.formats.packages import tarball
 from hexhub.http import otp
 from hexhub.hub import Hub
-from hexhub.sites.shared.webhooks import WebhookCipher
+from hexhub.sites.shared.configuration.webhooks import WebhookCipher
 from hexhub.task_runner import for_each
 from hexhub.tasks import audit_chain, download_totals
 from tests.support import packages

@@ -13,7 +13,8 @@ from hashlib import sha256
 from aiohttp.web import Response, Server, ServerRunner, TCPSite
 
 from hexhub.clock import SYSTEM_CLOCK
-from hexhub.formats import registry as wire, tarball
+from hexhub.formats.packages import tarball
+from hexhub.formats.repository import registry as wire
 from tests.hexhub.packages import docs, package
 from tests.support.source_registry import KEY, PEM
 

@@ -9,7 +9,9 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote
 
-from hexhub.formats import envelope, registry, registry_values as wire, signing_key, tarball
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.packages import tarball
+from hexhub.formats.repository import envelope, registry, registry_values as wire
 from tests.hexhub.hubs import SIGNING_KEY
 
 KEY = signing_key.load_private_key(SIGNING_KEY.read_bytes())

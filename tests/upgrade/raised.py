@@ -15,7 +15,7 @@ NUMBERS = {
     "hexhub/schema/base.py": r"^schema = Schema\(number=(\d+)\)$",
     "hexhub/backup/__init__.py": r"^FORMAT = (\d+)$",
     "hexhub/cli/mirroring/bundle.py": r"^FORMAT = (\d+)$",
-    "hexhub/formats/sealed.py": r"^SINCE = \{(.*)\}$",
+    "hexhub/formats/crypto/sealed.py": r"^SINCE = \{(.*)\}$",
 }
 """Where each number is, for whoever raises one."""
 

@@ -4,7 +4,7 @@ import json
 from contextlib import ExitStack
 
 from tests.end_to_end.test_mirror import mirroring
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases

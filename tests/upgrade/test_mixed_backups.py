@@ -20,7 +20,8 @@ from hexhub import config
 from hexhub.backup import ignore_progress
 from hexhub.backup.incremental.bucket import connect
 from hexhub.backup.incremental.download import BucketBackup
-from hexhub.formats import envelope, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import envelope
 from hexhub.node import components
 from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
 from tests.end_to_end.test_disaster_recovery import StallingProxy

@@ -11,7 +11,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from bench import mock_upstream
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry as wire
 from tests.end_to_end.test_mirror import mirroring
 from tests.ports import free_ports
 from tests.support.members import MemberNode, start

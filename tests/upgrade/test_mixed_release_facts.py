@@ -4,7 +4,7 @@ import threading
 from contextlib import ExitStack
 from http.server import ThreadingHTTPServer
 
-from hexhub.formats.registry_values import Severity
+from hexhub.formats.repository.registry_values import Severity
 from tests.end_to_end.test_mirror import mirroring
 from tests.support.hex_upstream import HexUpstream
 from tests.support.members import start

@@ -25,7 +25,7 @@ from hexhub.backup.write import Source
 from hexhub.clock import Clock
 from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import HubError, Unavailable
-from hexhub.formats.s3_url import S3Url
+from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.storage import ownership
 from hexhub.storage.s3 import Bucket
 from hexhub.task_runner import describe

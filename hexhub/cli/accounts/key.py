@@ -9,8 +9,8 @@ import click
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
-from hexhub.formats import key_presets
-from hexhub.formats.key_presets import parse_permission
+from hexhub.formats.configuration import key_presets
+from hexhub.formats.configuration.key_presets import parse_permission
 
 UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 

@@ -15,7 +15,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.remote import credentials, oauth
 from hexhub.cli.remote.admin_transport import PREFIX, require_admin_api
 from hexhub.cli.remote.hub_client import HubClient
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 
 
 @click.command()

@@ -9,9 +9,9 @@ import click
 from hexhub.cli.accounts.org import org
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
-from hexhub.formats import group_advice
-from hexhub.formats.control_characters import for_terminal
-from hexhub.formats.shell import quote_argument
+from hexhub.formats.configuration import group_advice
+from hexhub.formats.text.control_characters import for_terminal
+from hexhub.formats.text.shell import quote_argument
 
 role_option = click.option(
     "--role",

@@ -11,7 +11,7 @@ from hexhub.cli.framework import deleting
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 
 PRUNE_TIMEOUT_S = 600.0
 AFTER_MOVE = "Ask them to sign in again: the provider may reject their earlier refresh tokens."

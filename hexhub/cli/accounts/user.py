@@ -12,7 +12,7 @@ from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
-from hexhub.formats import group_advice
+from hexhub.formats.configuration import group_advice
 
 
 def _password(from_stdin: bool) -> dict[str, object]:

@@ -14,7 +14,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.packages.package import withheld_warning
 from hexhub.config import hub_config_files
 from hexhub.errors import Malformed
-from hexhub.formats import hub_config_file, rule_names
+from hexhub.formats.configuration import hub_config_file, rule_names
 
 APPLY_TIMEOUT_S = 600.0
 

@@ -13,7 +13,7 @@ from aiohttp import ClientError
 from hexhub.cli.common.http_client import create_client
 from hexhub.cli.framework.node import Options
 from hexhub.cli.framework.package_access import PackageAccess, select_access
-from hexhub.formats import mcp as protocol
+from hexhub.formats.network import mcp as protocol
 from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, read
 
 RESPONSE_SIZE_MAX = 4 * 1024 * 1024

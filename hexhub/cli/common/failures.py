@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 
 UPGRADE_ADVICE = "upgrade the hub to 0.4.0 or later"
 

@@ -18,7 +18,7 @@ import click
 from hexhub import __version__
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.urls import is_loopback
-from hexhub.formats import retry_after
+from hexhub.formats.network import retry_after
 from hexhub.outbound import trust_store
 from hexhub.outbound.proxies import proxy_for
 

@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 import click
 
 from hexhub.cli.common.failures import ConnectionFailed, Failed
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 from hexhub.local import control_socket
 
 TIMEOUT_S = 30.0

@@ -162,7 +162,7 @@ def check_root_secret(config: Config) -> Iterator[Finding]:
 
 def check_key_files(config: Config) -> Iterator[Finding]:
     """Check that the configured key files are valid and that the signing key is private."""
-    from hexhub.formats import signing_key
+    from hexhub.formats.crypto import signing_key
     from hexhub.outbound import trust_store
 
     if (authorities := config.upstream_ca_file) is not None:

@@ -17,7 +17,7 @@ from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.config import Config
 from hexhub.errors import HubError
-from hexhub.formats import mail_server
+from hexhub.formats.configuration import mail_server
 from hexhub.outbound.proxies import proxy_for
 
 DIAL_S = 3.0
@@ -75,7 +75,7 @@ def _describe_health(name: str, value: object) -> str:
 
 def check_signing_key(options: Options) -> Iterator[Finding]:
     """Check that SIGNING_KEY_FILE matches the hub's signing key."""
-    from hexhub.formats import signing_key
+    from hexhub.formats.crypto import signing_key
 
     seen = options.request("GET", "/public-key")["fingerprint"]
     file = None if options.is_remote else options.config.signing_key_file

@@ -8,7 +8,7 @@ from typing import BinaryIO
 
 from hexhub.cli.framework.node import Failed
 from hexhub.errors import Malformed
-from hexhub.formats import text_file
+from hexhub.formats.text import text_file
 
 
 def read_text(file: Path) -> str:

@@ -22,7 +22,7 @@ from hexhub.cli.common.transport import TIMEOUT_S, Request, Response, SocketTran
 from hexhub.cli.common.urls import normalize_url
 from hexhub.cli.remote import credentials
 from hexhub.config import Config
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 
 if TYPE_CHECKING:
     from hexhub.cli.remote.hub_client import HubClient

@@ -30,7 +30,7 @@ from hexhub.cli.imports.source import (
 from hexhub.cli.imports.target import NOT_FOUND, HubPackage, Target
 from hexhub.domain.publishing.releases import MESSAGE_LENGTH_MAX, MESSAGE_LENGTH_MIN, REASONS
 from hexhub.errors import Malformed
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 
 CONCURRENCY = 4
 FAILURES_MAX = 5

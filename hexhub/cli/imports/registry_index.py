@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from hexhub.cli.imports.source import SourceRelease
-from hexhub.formats.registry_values import Versions
+from hexhub.formats.repository.registry_values import Versions
 
 NEWER = "the source's index has a newer state of this release: run this again"
 

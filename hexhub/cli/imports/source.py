@@ -11,8 +11,12 @@ from datetime import datetime
 from typing import Literal, Protocol
 
 from hexhub.errors import Malformed
-from hexhub.formats import tarball
-from hexhub.formats.registry_values import RegistryPackage, RegistryRelease, RetirementReason
+from hexhub.formats.packages import tarball
+from hexhub.formats.repository.registry_values import (
+    RegistryPackage,
+    RegistryRelease,
+    RetirementReason,
+)
 from hexhub.schema import PUBLIC
 
 FILE_SIZE_MAX = 64 << 20

@@ -39,8 +39,9 @@ from hexhub.cli.imports.source import (
 )
 from hexhub.config.values import http_url
 from hexhub.errors import Malformed
-from hexhub.formats import envelope, registry, signing_key
-from hexhub.formats.registry_values import RegistryPackage, Versions
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import envelope, registry
+from hexhub.formats.repository.registry_values import RegistryPackage, Versions
 from hexhub.outbound import http_client
 
 TRIES = 4

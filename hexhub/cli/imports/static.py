@@ -13,7 +13,9 @@ from hexhub.cli.imports import registry_index, source
 from hexhub.cli.imports.report import UNVERIFIED, Report
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease
 from hexhub.errors import Malformed
-from hexhub.formats import envelope, registry, signing_key, tarball
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.packages import tarball
+from hexhub.formats.repository import envelope, registry
 
 REGISTRY_FILES = ("packages", "names", "versions", "public_key")
 

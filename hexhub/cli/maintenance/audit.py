@@ -15,8 +15,8 @@ from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.domain.core import audit as audit_log
 from hexhub.errors import Malformed
-from hexhub.formats import text_file
-from hexhub.formats.control_characters import json_for_terminal
+from hexhub.formats.text import text_file
+from hexhub.formats.text.control_characters import json_for_terminal
 
 
 @click.group("audit", cls=CommandGroup)

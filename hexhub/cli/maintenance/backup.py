@@ -30,7 +30,7 @@ from hexhub.cli.maintenance.backup_locations import (
     list_entries,
 )
 from hexhub.cli.maintenance.restore import Restore, warn_about_access
-from hexhub.formats.s3_url import S3Url
+from hexhub.formats.configuration.s3_url import S3Url
 
 PARTIAL = 10
 RUN_TIMEOUT_S = 7 * 86400.0

@@ -21,8 +21,8 @@ from hexhub.backup.restore import Backup, FileBackup
 from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.errors import HubError, NotFound
-from hexhub.formats import s3_url
-from hexhub.formats.s3_url import S3Url
+from hexhub.formats.configuration import s3_url
+from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.storage import ownership
 
 T = TypeVar("T")

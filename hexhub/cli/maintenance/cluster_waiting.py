@@ -13,7 +13,7 @@ import click
 from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Options, quote_segment
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 
 REQUEST_S = 300.0
 COPY_STALL_S = 120.0

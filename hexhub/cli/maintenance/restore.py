@@ -18,7 +18,7 @@ from hexhub.cli.common.local_node import LocalNode, warn
 from hexhub.cli.diagnostics.checks_local import DISK_BAD
 from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared, service_paths
 from hexhub.errors import Unavailable
-from hexhub.formats.strictness import BACKUP_KEEP
+from hexhub.formats.configuration.strictness import BACKUP_KEEP
 from hexhub.local.mounts import mount_point
 from hexhub.storage.backends import adapt
 

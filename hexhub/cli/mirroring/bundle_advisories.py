@@ -12,7 +12,7 @@ from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.cli.mirroring.mirror import file_result
 from hexhub.errors import Malformed
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 
 KEY = "advisories"
 ROUTE = "/mirror/advisories"

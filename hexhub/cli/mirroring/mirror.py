@@ -22,9 +22,9 @@ from hexhub.cli.mirroring import source_requests, upstream as named_upstreams
 from hexhub.cli.security.rules import LockFile, identify_releases, read_lock
 from hexhub.config import Config
 from hexhub.errors import Malformed
-from hexhub.formats.build_downloads import PLATFORMS
-from hexhub.formats.lockfile import LockedRelease
-from hexhub.formats.rule_names import display_name
+from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.dependencies.build_downloads import PLATFORMS
+from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.schema import PUBLIC
 
 CONCURRENCY = 8
@@ -345,7 +345,7 @@ def mirror_key(
 async def _upstream_key(config: Config, fingerprint: str | None) -> tuple[str, bytes]:
     """The fingerprint and PEM of the key that the upstream offers. Raises Failed."""
     from hexhub.cli.imports.source_client import SourceLocation, SourceUnavailable, connect_source
-    from hexhub.formats import signing_key
+    from hexhub.formats.crypto import signing_key
 
     secret = config.upstream_auth_key
     place = SourceLocation(

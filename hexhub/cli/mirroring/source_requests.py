@@ -12,8 +12,10 @@ from hexhub.cli.common.transfers import Upload
 from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.errors import Malformed
-from hexhub.formats import build_downloads, git_names, text_file
-from hexhub.formats.lockfile import Lock, LockedRelease
+from hexhub.formats.dependencies import build_downloads
+from hexhub.formats.dependencies.lockfile import Lock, LockedRelease
+from hexhub.formats.git import git_names
+from hexhub.formats.text import text_file
 from hexhub.schema import PUBLIC
 
 TIMEOUT_S = 900.0

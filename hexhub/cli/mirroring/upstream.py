@@ -16,7 +16,7 @@ from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.input_files import read_text
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.errors import Malformed
-from hexhub.formats import text_file
+from hexhub.formats.text import text_file
 
 TEST_TIMEOUT_S = 90.0
 REMOVE_TIMEOUT_S = 600.0

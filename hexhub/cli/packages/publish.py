@@ -13,8 +13,8 @@ from hexhub.cli.common.failures import AccessDenied
 from hexhub.cli.common.transport import Request, Response
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
 from hexhub.errors import Malformed
-from hexhub.formats import docs_archive, file_tree, tarball
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.packages import docs_archive, file_tree, tarball
+from hexhub.formats.text.control_characters import for_terminal
 
 TIMEOUT_S = 120.0
 INVALID = 5

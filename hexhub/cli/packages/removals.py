@@ -10,7 +10,7 @@ from hexhub.cli.accounts.org import org
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.packages.package import package
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 
 TIMEOUT_S = 3600.0
 """These operations take longer as the data grows."""

@@ -14,7 +14,7 @@ from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
 from hexhub.cli.common.transport import Request, Response, Transport
 from hexhub.cli.remote import job_polling
 from hexhub.cli.remote.connection import is_json, is_replayable
-from hexhub.formats.admin_requests import (
+from hexhub.formats.network.admin_requests import (
     JOB_HEADER,
     KEY_HEADER,
     NODE_HEADER,
@@ -24,7 +24,7 @@ from hexhub.formats.admin_requests import (
     Scope,
     behavior_of,
 )
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 
 RETRY_DELAYS_S = (0.5, 1.0, 2.0, 4.0, 8.0)
 RETRY_WINDOW_S = 300.0

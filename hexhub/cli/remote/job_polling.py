@@ -14,7 +14,7 @@ import click
 from hexhub.cli.common.failures import AccessDenied, Failed
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.common.transport import Request, Response, SocketTransport, Transport
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.text.control_characters import for_terminal
 
 POLL_INTERVAL_S = 0.2
 RECONNECT_INTERVAL_S = 1.0

@@ -9,8 +9,8 @@ import click
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.errors import Malformed
-from hexhub.formats import osv
-from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.advisories import osv
+from hexhub.formats.text.control_characters import for_terminal
 
 PARTIAL = 10
 

@@ -15,7 +15,7 @@ from hexhub.cli.common.http_client import create_client, fetch
 from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.domain.projects.lock_findings import LEVELS
-from hexhub.formats.control_characters import for_terminal, json_for_terminal
+from hexhub.formats.text.control_characters import for_terminal, json_for_terminal
 from hexhub.outbound.http_client import NotAllowed, TooLarge
 
 RESPONSE_SIZE_MAX = 32 * 1024 * 1024

@@ -12,8 +12,8 @@ from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.errors import Malformed
-from hexhub.formats import lockfile
-from hexhub.formats.rule_names import display_name, format_age, stored_id
+from hexhub.formats.configuration.rule_names import display_name, format_age, stored_id
+from hexhub.formats.dependencies import lockfile
 
 
 @click.group("rules", cls=CommandGroup)

@@ -92,7 +92,7 @@ def instructions(options: Options, as_json: bool) -> None:
 
 def _check_new_key(file: Path, pem: str, used: set[str]) -> None:
     """Apply the node's checks before the prompt, and in a dry run."""
-    from hexhub.formats import signing_key as key_format
+    from hexhub.formats.crypto import signing_key as key_format
 
     try:
         key = key_format.load_private_key(pem.encode())

@@ -15,7 +15,9 @@ from hexhub.cli.framework import input_files
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.errors import Malformed
-from hexhub.formats import attestation, envelope, registry, signing_key, tarball
+from hexhub.formats.crypto import attestation, signing_key
+from hexhub.formats.packages import tarball
+from hexhub.formats.repository import envelope, registry
 from hexhub.outbound.http_client import NotAllowed, TooLarge
 from hexhub.schema import PUBLIC
 

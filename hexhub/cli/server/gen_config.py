@@ -13,7 +13,7 @@ import click
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Options
 from hexhub.config import DEFAULT, Config
-from hexhub.formats import time_budgets
+from hexhub.formats.network import time_budgets
 
 TLS = "/etc/hexhub/tls"
 TIMEOUTS = {

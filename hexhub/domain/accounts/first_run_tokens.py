@@ -5,7 +5,7 @@ from __future__ import annotations
 import hmac
 from datetime import datetime, timedelta
 
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 
 LIFETIME = timedelta(hours=24)
 EXPIRY_DIGITS = 12

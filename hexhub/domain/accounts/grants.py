@@ -8,7 +8,7 @@ from datetime import datetime
 from cluster import View
 from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.core import events
-from hexhub.formats.shell import quote_argument
+from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import AuditRecord, Hook, Invitation, Key, Publisher
 
 HUB = ""

@@ -17,7 +17,7 @@ from hexhub.domain.accounts.grants import HUB, Grant
 from hexhub.domain.core import audit, mail_queue
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
-from hexhub.formats.shell import quote_argument
+from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import PUBLIC, FormerMember, Invitation, Link, Membership, Owner, Publisher, User
 
 LISTED_MAX = 50

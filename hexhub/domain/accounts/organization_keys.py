@@ -20,7 +20,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
-from hexhub.formats.shell import quote_argument
+from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import AuditRecord, Key, Organization
 
 ADMINISTERS = "organization"

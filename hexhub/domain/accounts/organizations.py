@@ -12,7 +12,7 @@ from hexhub.domain.accounts import credentials, memberships, offboarding, users
 from hexhub.domain.core import audit, audit_params, mail_queue, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, InvalidAsText, NotFound
-from hexhub.formats import group_advice
+from hexhub.formats.configuration import group_advice
 from hexhub.schema import (
     ExpectedMember,
     FormerMember,

@@ -15,7 +15,7 @@ from hexhub.domain.accounts import users
 from hexhub.domain.core import audit, audit_params, mail_queue
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats import one_time_password
+from hexhub.formats.crypto import one_time_password
 from hexhub.schema import TwoFactor
 
 USED_MAX = 2 * len(one_time_password.STEPS)

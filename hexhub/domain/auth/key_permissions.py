@@ -11,7 +11,7 @@ from hexhub.domain.core import cluster_version, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Errors, Forbidden, Invalid
-from hexhub.formats.spelling import nearest
+from hexhub.formats.text.spelling import nearest
 from hexhub.schema import PUBLIC, Organization, Package, Permission
 
 PERMISSIONS_MAX = 100

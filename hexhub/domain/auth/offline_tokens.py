@@ -16,7 +16,7 @@ from datetime import timedelta
 from cluster import View
 from hexhub.domain.accounts import effective_credentials, permissions
 from hexhub.domain.core.actors import Actor
-from hexhub.formats.access_token import Claims
+from hexhub.formats.crypto.access_token import Claims
 from hexhub.schema import Key, Token, User
 
 PREFIX = "offline"

@@ -18,7 +18,7 @@ from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin, Params
 from hexhub.errors import Malformed, NotFound, OauthRefused
-from hexhub.formats.access_token import Claims, TokenKey, scope_claim
+from hexhub.formats.crypto.access_token import Claims, TokenKey, scope_claim
 from hexhub.schema import Key, OauthClient, Session, Token
 
 ACCESS_LIFETIME = timedelta(seconds=1800)

@@ -20,9 +20,11 @@ from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, mail_queue
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Malformed
-from hexhub.formats import osv, package_urls, registry as wire
-from hexhub.formats.osv_ranges import Range
-from hexhub.formats.version import SortKey, sort_key
+from hexhub.formats.advisories import osv
+from hexhub.formats.advisories.osv_ranges import Range
+from hexhub.formats.dependencies import package_urls
+from hexhub.formats.packages.version import SortKey, sort_key
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import (
     PUBLIC,
     Advisory,

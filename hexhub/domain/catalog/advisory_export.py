@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Set
 from typing import Any
 
-from hexhub.formats import package_urls
+from hexhub.formats.dependencies import package_urls
 from hexhub.schema import PUBLIC, Advisory, AdvisoryRange, AffectedPackage
 
 

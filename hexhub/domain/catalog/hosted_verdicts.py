@@ -9,7 +9,7 @@ from cluster import View
 from hexhub.domain.catalog import registry
 from hexhub.domain.rules import evaluation
 from hexhub.domain.rules.release_rules import Blocked, RuleSet, Verdict
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import PUBLIC, Package
 
 EXEMPT = Verdict(

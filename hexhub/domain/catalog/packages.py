@@ -13,7 +13,7 @@ from cluster import View
 from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.errors import NotFound
-from hexhub.formats import version
+from hexhub.formats.packages import version
 from hexhub.schema import PUBLIC, Membership, Owner, Package, Release, User
 
 RECENT_MAX = 100

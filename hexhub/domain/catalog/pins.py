@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from hexhub.domain.catalog import resolver
 from hexhub.errors import Malformed
-from hexhub.formats import version
+from hexhub.formats.packages import version
 from hexhub.schema import Release, Requirement
 
 WORK_MAX = 400_000

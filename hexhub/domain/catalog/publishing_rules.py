@@ -15,7 +15,7 @@ from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Errors, Forbidden, Invalid, NotFound
-from hexhub.formats.spelling import one_of, suggestion
+from hexhub.formats.text.spelling import one_of, suggestion
 from hexhub.schema import PUBLIC, Package, PublishingRules
 
 SECRET_SCANS = ("warn", "block", "off")

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from cluster import View
 from hexhub.domain.catalog import advisories, packages
-from hexhub.formats import registry as wire, version
+from hexhub.formats.packages import version
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import Advisory, Package, Release, Requirement
 
 Relevant = list[tuple[Advisory, set[int]]]

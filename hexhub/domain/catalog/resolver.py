@@ -16,7 +16,7 @@ from cluster import View
 from hexhub.domain.catalog import hosted_verdicts, registry
 from hexhub.domain.rules import release_rules
 from hexhub.errors import Malformed
-from hexhub.formats.version import Condition, Requirement, SortKey, Version
+from hexhub.formats.packages.version import Condition, Requirement, SortKey, Version
 
 
 @dataclass(frozen=True, slots=True)

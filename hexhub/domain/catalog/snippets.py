@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 from hexhub.schema import PUBLIC, Release
 
 PLAIN_ATOM = re.compile(r"[a-z][A-Za-z0-9_]*")

@@ -10,7 +10,7 @@ from __future__ import annotations
 from cluster import View
 from hexhub.domain.core import settings
 from hexhub.errors import Malformed, Unavailable
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 
 
 class StaleRootSecret(Unavailable):

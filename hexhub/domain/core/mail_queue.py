@@ -20,7 +20,7 @@ from cluster import Transaction, View
 from hexhub.domain.core import audit, numbering
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import NotFound
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.schema import Mail, Membership, Organization, User
 
 CLAIM_FOR = timedelta(minutes=1)

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hexhub.domain.core.actors import Actor
-from hexhub.formats import attestation, package_urls
+from hexhub.formats.crypto import attestation
+from hexhub.formats.dependencies import package_urls
 from hexhub.schema import Provenance, Release
 
 CI = "ci"

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 
 from hexhub.errors import Errors, Invalid
-from hexhub.formats.control_characters import has_controls
+from hexhub.formats.text.control_characters import has_controls
 from hexhub.schema import PUBLIC
 
 BLANK = "can't be blank"

@@ -26,7 +26,13 @@ from hexhub.domain.sso import group_roles
 from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
 from hexhub.errors import Invalid
-from hexhub.formats.hub_config_file import AcceptedAdvisory, HubFile, Notice, Publisher, Quota
+from hexhub.formats.configuration.hub_config_file import (
+    AcceptedAdvisory,
+    HubFile,
+    Notice,
+    Publisher,
+    Quota,
+)
 from hexhub.schema import (
     PUBLIC,
     AcceptedAdvisory as AcceptedRow,

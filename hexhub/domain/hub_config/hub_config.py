@@ -30,7 +30,7 @@ from hexhub.domain.operations import sources
 from hexhub.domain.rules import release_rules
 from hexhub.domain.trusted_publishing.issuers import GITHUB
 from hexhub.errors import Invalid
-from hexhub.formats.hub_config_file import HubFile, Organization, Package, Publishing
+from hexhub.formats.configuration.hub_config_file import HubFile, Organization, Package, Publishing
 from hexhub.schema import PUBLIC, AppliedPart, Hook, NamedUpstream
 
 CHANGES_MAX = 500

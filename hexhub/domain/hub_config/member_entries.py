@@ -15,7 +15,7 @@ from hexhub.domain.accounts import memberships, users
 from hexhub.domain.core import events
 from hexhub.domain.core.managed_items import get_managed, managed_row
 from hexhub.errors import Invalid
-from hexhub.formats.spelling import one_of
+from hexhub.formats.text.spelling import one_of
 from hexhub.schema import AppliedPart, AuditRecord, ExpectedMember, Membership, User
 
 KIND = "member"

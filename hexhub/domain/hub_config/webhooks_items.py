@@ -13,7 +13,7 @@ from cluster import Transaction, View
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Invalid, Malformed
-from hexhub.formats import webhooks_signature
+from hexhub.formats.network import webhooks_signature
 from hexhub.schema import Hook
 
 HOOK = "hook"

@@ -16,7 +16,7 @@ from hexhub.domain.catalog import owners
 from hexhub.domain.core import audit, audit_params, mail_queue, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Errors, Invalid
-from hexhub.formats.control_characters import has_controls
+from hexhub.formats.text.control_characters import has_controls
 from hexhub.schema import (
     PUBLIC,
     FormerUser,

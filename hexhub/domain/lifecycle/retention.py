@@ -25,8 +25,8 @@ from hexhub.domain.projects import release_usage
 from hexhub.domain.publishing import admission, secret_scans
 from hexhub.domain.rules import release_rules
 from hexhub.errors import Errors, Invalid, Malformed, NotFound
-from hexhub.formats.spelling import one_of, suggestion
-from hexhub.formats.version import is_stable, sort_key
+from hexhub.formats.packages.version import is_stable, sort_key
+from hexhub.formats.text.spelling import one_of, suggestion
 from hexhub.schema import (
     PUBLIC,
     ExpiredRelease,

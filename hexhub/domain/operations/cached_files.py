@@ -10,8 +10,8 @@ from itertools import takewhile
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.formats import resource_path
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
+from hexhub.formats.repository import resource_path
 from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, NamedUpstream, PrefetchedFile
 
 DOCS = "docs/"

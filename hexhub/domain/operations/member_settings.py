@@ -7,7 +7,12 @@ from dataclasses import dataclass
 
 from cluster import Transaction, View
 from hexhub.domain.core import cluster_version
-from hexhub.formats.strictness import BACKUP_KEEP, INHERITED, allows_more, find_strictest
+from hexhub.formats.configuration.strictness import (
+    BACKUP_KEEP,
+    INHERITED,
+    allows_more,
+    find_strictest,
+)
 from hexhub.schema import MemberSettings
 
 RELEASE = "0.6.0"

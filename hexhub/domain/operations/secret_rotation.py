@@ -11,7 +11,7 @@ from cluster import Record, Transaction, View
 from hexhub.domain.core import encryption, settings
 from hexhub.domain.operations import upstreams
 from hexhub.domain.webhooks import webhooks
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.schema import Hook, Identity, NamedUpstream, Setting, SetUpPart, TwoFactor
 
 SECOND_FACTORS = "second factors"

@@ -11,7 +11,7 @@ from cluster import Transaction, View
 from hexhub.domain.core import audit, cluster_version, encryption, settings
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
-from hexhub.formats import sealed, signing_key
+from hexhub.formats.crypto import sealed, signing_key
 from hexhub.schema import Setting
 
 if TYPE_CHECKING:

@@ -17,8 +17,8 @@ from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.errors import BadUpstreamResponse, Forbidden, Invalid, Malformed, NotFound
-from hexhub.formats import outbound_url
-from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.formats.network import outbound_url
+from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.schema import AllowedSource, SourceFile, SourceRepository
 
 Content = TypeVar("Content", SourceFile, SourceRepository)

@@ -15,7 +15,8 @@ from hexhub.domain.core import audit, cluster_version, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import batches, cached_files, locks
 from hexhub.errors import Invalid, Malformed, NotFound
-from hexhub.formats import outbound_url, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.network import outbound_url
 from hexhub.schema import (
     PUBLIC,
     CachedFile,

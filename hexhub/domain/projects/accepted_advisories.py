@@ -14,7 +14,7 @@ from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.projects import projects
 from hexhub.errors import Errors, Invalid, NotFound
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from hexhub.schema import PUBLIC, AcceptedAdvisory
 
 REASON_LENGTH_MAX = 500

@@ -13,9 +13,9 @@ from hexhub.domain.projects import accepted_advisories
 from hexhub.domain.rules import license_rules
 from hexhub.domain.rules.release_rules import SEVERITIES, Verdict
 from hexhub.errors import Malformed
-from hexhub.formats import git_names
-from hexhub.formats.lockfile import LockedRelease
-from hexhub.formats.registry_values import (
+from hexhub.formats.dependencies.lockfile import LockedRelease
+from hexhub.formats.git import git_names
+from hexhub.formats.repository.registry_values import (
     Advisory,
     RegistryPackage,
     RegistryRelease,

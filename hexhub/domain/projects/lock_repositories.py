@@ -8,7 +8,7 @@ from dataclasses import replace
 from cluster import View
 from hexhub.domain.catalog import packages
 from hexhub.domain.rules import package_sources
-from hexhub.formats.lockfile import LockedRelease
+from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.schema import PUBLIC, CachedFile, Package, Removed
 
 

@@ -24,7 +24,7 @@ from hexhub.domain.projects.lock_findings import (
     CheckedRelease,
     Finding,
 )
-from hexhub.formats.lockfile import LockedRelease
+from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.schema import (
     PUBLIC,
     DayFindings,

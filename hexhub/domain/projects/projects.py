@@ -21,8 +21,8 @@ from hexhub.domain.accounts import organizations
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, Malformed, NotFound
-from hexhub.formats.lockfile import Lock, LockedRelease
-from hexhub.formats.version import Requirement, Version
+from hexhub.formats.dependencies.lockfile import Lock, LockedRelease
+from hexhub.formats.packages.version import Requirement, Version
 from hexhub.schema import (
     AcceptedAdvisory,
     LockChange,

@@ -14,9 +14,9 @@ from urllib.parse import urlsplit
 
 from hexhub.domain.core import validation
 from hexhub.errors import Errors, Malformed
-from hexhub.formats import spdx
-from hexhub.formats.tarball import Tarball
-from hexhub.formats.version import Requirement as VersionRequirement, Version
+from hexhub.formats.licenses import spdx
+from hexhub.formats.packages.tarball import Tarball
+from hexhub.formats.packages.version import Requirement as VersionRequirement, Version
 from hexhub.schema import PUBLIC, PackageMeta, Requirement
 
 NUMBER_MAX = 99_999_999_999_999

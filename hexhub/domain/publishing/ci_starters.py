@@ -13,7 +13,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import approvals_eligibility
 from hexhub.domain.core.provenance import CI
 from hexhub.domain.trusted_publishing import ci_logins, issuers
-from hexhub.formats.shell import quote_argument
+from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import Organization, Provenance, StagedRelease
 
 

@@ -20,7 +20,7 @@ from hexhub.domain.publishing import admission
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.rules import license_rules, upstream_names
 from hexhub.errors import BadRequest, Invalid, Malformed, NotFound
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 from hexhub.schema import (
     PUBLIC,
     Owner,

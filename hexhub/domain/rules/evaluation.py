@@ -14,8 +14,8 @@ from datetime import datetime, timedelta
 
 from hexhub.domain.rules import license_rules
 from hexhub.domain.rules.release_rules import ALLOWED, SEVERITIES, RuleSet, Verdict
-from hexhub.formats import rule_names
-from hexhub.formats.registry_values import (
+from hexhub.formats.configuration import rule_names
+from hexhub.formats.repository.registry_values import (
     Advisory,
     Contradiction,
     RegistryPackage,

@@ -11,8 +11,8 @@ from functools import cached_property, reduce
 import msgspec
 
 from hexhub.domain.rules import release_facts
-from hexhub.formats import registry as wire
-from hexhub.formats.registry_values import Contradiction
+from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.schema import ReleaseFacts, ReleaseFlag, ReleaseListing, UpstreamRemoval
 
 NOTE = " (no longer listed upstream; applies until at least {until:%Y-%m-%d %H:%M} UTC)"

@@ -15,11 +15,11 @@ import msgspec
 
 from cluster import View
 from hexhub.errors import Invalid
-from hexhub.formats import license_names, license_terms, spdx
-from hexhub.formats.license_terms import LENGTH_MAX, UNKNOWN, Terms
-from hexhub.formats.quoted import quoted
-from hexhub.formats.spelling import suggestion
-from hexhub.formats.version import sort_key
+from hexhub.formats.licenses import license_names, license_terms, spdx
+from hexhub.formats.licenses.license_terms import LENGTH_MAX, UNKNOWN, Terms
+from hexhub.formats.packages.version import sort_key
+from hexhub.formats.text.quoted import quoted
+from hexhub.formats.text.spelling import suggestion
 from hexhub.schema import Package, PackageMeta, Release, Rule
 
 KIND = "licence"

@@ -12,7 +12,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.rules import policy_input
 from hexhub.domain.rules.policy_input import ACTIONS, REASONS, SEVERITIES, Given
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import Policy, PolicyOverride, PolicyRules
 
 __all__ = [

@@ -10,10 +10,10 @@ from collections.abc import Iterable
 
 from hexhub.domain.core import validation
 from hexhub.errors import Errors, Invalid, Malformed
-from hexhub.formats import registry as wire
-from hexhub.formats.control_characters import has_controls
-from hexhub.formats.spelling import one_of, suggestion
-from hexhub.formats.version import Requirement as VersionRequirement
+from hexhub.formats.packages.version import Requirement as VersionRequirement
+from hexhub.formats.repository import registry as wire
+from hexhub.formats.text.control_characters import has_controls
+from hexhub.formats.text.spelling import one_of, suggestion
 from hexhub.schema import PUBLIC, PolicyOverride, PolicyRules
 
 DESCRIPTION_LENGTH_MAX = 500

@@ -17,8 +17,8 @@ from datetime import datetime, timedelta
 
 import msgspec
 
-from hexhub.formats import registry as wire
-from hexhub.formats.registry_values import Contradiction
+from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.schema import ReleaseFacts, ReleaseFlag, ReleaseListing
 
 RETAINED_FOR = timedelta(hours=24)

@@ -18,11 +18,12 @@ from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.rules import license_rules
 from hexhub.errors import Errors, Invalid, Malformed, NotFound
-from hexhub.formats import registry as wire, rule_names
-from hexhub.formats.registry_values import (
+from hexhub.formats.configuration import rule_names
+from hexhub.formats.packages.version import Requirement, Version
+from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository.registry_values import (
     Severity,
 )
-from hexhub.formats.version import Requirement, Version
 from hexhub.schema import PUBLIC, Organization, Rule
 
 PATTERN = re.compile(r"[A-Za-z0-9_*]{1,128}")

@@ -34,7 +34,7 @@ from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.sso import providers, removed_groups
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats.control_characters import has_controls
+from hexhub.formats.text.control_characters import has_controls
 from hexhub.schema import (
     FormerMember,
     GroupMapping,

@@ -18,7 +18,7 @@ from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.core import audit, cluster_version, events
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Errors, Invalid, NotFound
-from hexhub.formats import webhooks_chat
+from hexhub.formats.network import webhooks_chat
 from hexhub.schema import AuditRecord, Delivery, Hook
 
 JSON = "json"

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from hexhub.derived.change_counters import NETWORKS, ChangeCounters
-from hexhub.formats import ip_addresses
-from hexhub.formats.ip_addresses import Network
+from hexhub.formats.network import ip_addresses
+from hexhub.formats.network.ip_addresses import Network
 
 if TYPE_CHECKING:
     from hexhub.limits.rate_limits import Limits

@@ -24,7 +24,7 @@ from cachetools import LRUCache
 
 from hexhub.clock import Clock
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
-from hexhub.formats.checksum import sha256
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, ValidatedFile
 from hexhub.mirror.cache.object_writer import ObjectWriter

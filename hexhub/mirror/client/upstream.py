@@ -21,7 +21,7 @@ from yarl import URL
 
 from hexhub.clock import Clock
 from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
-from hexhub.formats.checksum import sha256
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.mirror.client import retries
 from hexhub.mirror.client.connection_slots import ConnectionSlots
 from hexhub.mirror.client.latency import Latency

@@ -11,7 +11,7 @@ from hexhub.domain.catalog import packages, registry
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.operations import version_solver
 from hexhub.mirror.transfers.file_result import FileResult

@@ -12,8 +12,9 @@ from itertools import islice
 from typing import TYPE_CHECKING, Literal, TypeVar
 
 from hexhub.errors import BadUpstreamResponse, HubError, Invalid, Malformed, NotFound, Unreachable
-from hexhub.formats import registry as wire, registry_chunks, resource_path, signing_key
-from hexhub.formats.tarball import TARBALL_SIZE_MAX
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
+from hexhub.formats.repository import registry as wire, registry_chunks, resource_path
 from hexhub.mirror.client.upstream import SMALL, AccessDenied, Fetched, KeyRejected, Upstream
 from hexhub.mirror.signatures import verification
 

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
-from hexhub.formats import registry_chunks, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry_chunks
 from hexhub.mirror.client.upstream import Fetched, Site
 from hexhub.mirror.registry.verified_files import DOCUMENT_SIZE_MAX
 from hexhub.mirror.signatures import verification

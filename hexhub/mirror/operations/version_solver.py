@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
 from hexhub.errors import Invalid, Malformed, NotFound
-from hexhub.formats import registry as wire
-from hexhub.formats.version import Requirement, Version
+from hexhub.formats.packages.version import Requirement, Version
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import PUBLIC
 
 STEPS_MAX = 20_000

@@ -13,7 +13,7 @@ import msgspec
 
 from hexhub.domain.rules import release_facts
 from hexhub.domain.rules.known_package import KnownPackage, PackageRecords
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import CachedFile, ReleaseFacts, RetainedFlags
 
 

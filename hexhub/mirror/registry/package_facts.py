@@ -23,7 +23,7 @@ from hexhub.domain.rules.known_package import (
     ListEvidence,
     PackageRecords,
 )
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.fact_store import FactStore
 from hexhub.mirror.registry.signed_files import DECODED_MAX, SignedFiles

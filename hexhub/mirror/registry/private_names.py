@@ -21,7 +21,7 @@ from hexhub.domain.core import cluster_version
 from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
-from hexhub.formats import registry as wire, resource_path
+from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.signed_files import SignedFiles
 from hexhub.schema import (

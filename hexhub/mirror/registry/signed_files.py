@@ -15,7 +15,7 @@ from hexhub import allocator
 from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.rules.known_package import ListEvidence
 from hexhub.errors import BadUpstreamResponse, HubError, Unreachable
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.client.upstream import SMALL, Fetched

@@ -19,7 +19,7 @@ from cachetools import LRUCache
 from hexhub.domain.operations import stored_facts
 from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, State
 from hexhub.errors import HubError, NotFound
-from hexhub.formats import registry as wire, resource_path
+from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import AccessDenied
 from hexhub.mirror.registry.package_facts import PackageFacts

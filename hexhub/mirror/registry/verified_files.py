@@ -14,9 +14,9 @@ from cachetools import LRUCache
 
 from hexhub.domain.rules.known_package import EntryEvidence
 from hexhub.errors import BadUpstreamResponse, HubError
-from hexhub.formats import registry as wire
-from hexhub.formats.docs_archive import ARCHIVE_SIZE_MAX
-from hexhub.formats.tarball import TARBALL_SIZE_MAX
+from hexhub.formats.packages.docs_archive import ARCHIVE_SIZE_MAX
+from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.file_cache import CachePolicy, FileCache

@@ -16,7 +16,7 @@ from typing import TypeAlias
 
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.private_names import PrivateNames

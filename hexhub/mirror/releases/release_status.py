@@ -18,7 +18,7 @@ from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
-from hexhub.formats import registry as wire, resource_path
+from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import AccessDenied, Fetched, Upstream

@@ -13,9 +13,10 @@ import msgspec
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
-from hexhub.formats import registry as wire, tarball
-from hexhub.formats.license_terms import LENGTH_MAX
-from hexhub.formats.version import is_stable
+from hexhub.formats.licenses.license_terms import LENGTH_MAX
+from hexhub.formats.packages import tarball
+from hexhub.formats.packages.version import is_stable
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.schema import CachedFile, ReleaseLicenses

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import PUBLIC, Release, Requirement, Retirement
 
 

@@ -20,7 +20,7 @@ from hexhub.domain.rules import evaluation, license_rules
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.release_rules import Blocked, RuleSet, Verdict
 from hexhub.errors import HubError
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.verified_files import VerifiedFiles

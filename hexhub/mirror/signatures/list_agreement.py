@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.signatures.signed_lists import ListedPackage
 from hexhub.mirror.signatures.verification import REVERTIBLE
 

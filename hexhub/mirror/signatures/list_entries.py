@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from itertools import accumulate
 
-from hexhub.formats import registry_chunks
+from hexhub.formats.repository import registry_chunks
 
 
 class ListEntries(Mapping[str, bytes]):

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from hexhub.errors import BadUpstreamResponse, Malformed
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.schema import PUBLIC
 

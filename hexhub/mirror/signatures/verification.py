@@ -13,7 +13,8 @@ from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from cryptography.hazmat.primitives.serialization import load_der_public_key
 
 from hexhub.errors import BadUpstreamResponse, CannotStart, Malformed
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.signatures.signed_lists import ListedPackage
 from hexhub.schema import PUBLIC
 

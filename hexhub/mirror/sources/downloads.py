@@ -12,7 +12,7 @@ from cachetools import LRUCache
 
 from cluster import ClusterError
 from hexhub.errors import HubError, Unavailable
-from hexhub.formats import time_budgets
+from hexhub.formats.network import time_budgets
 from hexhub.storage.local import translate_write_error
 
 T = TypeVar("T")

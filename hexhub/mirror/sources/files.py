@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, TooLarge, Unreachable
-from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.mirror.cache.cache_index import USE_EVERY
 from hexhub.mirror.client.upstream import PIECE
 from hexhub.mirror.sources import downloads

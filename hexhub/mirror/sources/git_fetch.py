@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from hexhub.errors import BadUpstreamResponse
-from hexhub.formats.checksum import sha256
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.mirror.sources import git_program, git_refs
 
 FETCH = ("fetch", "--quiet", "--no-tags")

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urljoin
 
-from hexhub.formats import build_downloads
-from hexhub.formats.build_downloads import DownloadPlan
+from hexhub.formats.dependencies import build_downloads
+from hexhub.formats.dependencies.build_downloads import DownloadPlan
 from hexhub.mirror.sources import git_program
 from hexhub.mirror.sources.git_program import GitFailed
 

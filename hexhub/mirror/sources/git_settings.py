@@ -13,8 +13,9 @@ from contextlib import suppress
 from cluster import View
 from hexhub.domain.operations import sources
 from hexhub.errors import Malformed
-from hexhub.formats import git_names, outbound_url
-from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.formats.git import git_names
+from hexhub.formats.network import outbound_url
+from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.schema import AllowedSource, SourceRepository
 
 _PLAIN = re.compile(r"[\w.~+@=,:/\[\]-]+", re.ASCII)

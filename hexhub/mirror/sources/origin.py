@@ -16,7 +16,7 @@ from hexhub import __version__
 from hexhub.clock import Clock
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, Malformed, NotFound, Unreachable
-from hexhub.formats import outbound_url
+from hexhub.formats.network import outbound_url
 from hexhub.mirror.client import retries
 from hexhub.mirror.client.circuit import Circuit
 from hexhub.mirror.client.retries import Retryable

@@ -8,9 +8,11 @@ from functools import partial
 
 from hexhub.domain.operations.sources import NotAllowed
 from hexhub.errors import HubError, Malformed, NotFound
-from hexhub.formats import build_downloads, git_names, outbound_url
-from hexhub.formats.build_downloads import DownloadPlan, Nif
-from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.formats.dependencies import build_downloads
+from hexhub.formats.dependencies.build_downloads import DownloadPlan, Nif
+from hexhub.formats.git import git_names
+from hexhub.formats.network import outbound_url
+from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.mirror.sources import git_scan
 from hexhub.mirror.sources.downloads import StillFetching
 from hexhub.mirror.sources.git_program import GitFailed

@@ -27,8 +27,8 @@ from cluster import ClusterError
 from hexhub.derived import table_scans
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, StorageFull, Unavailable
-from hexhub.formats import outbound_url
-from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.formats.network import outbound_url
+from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.mirror.sources import downloads, git_fetch, git_program, git_refs
 from hexhub.mirror.sources.git_copies import LocalCopies
 from hexhub.mirror.sources.git_program import GitFailed

@@ -14,9 +14,10 @@ from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.operations import sources
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
-from hexhub.formats import build_downloads, outbound_url
-from hexhub.formats.build_downloads import DownloadPlan, Nif
-from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.formats.dependencies import build_downloads
+from hexhub.formats.dependencies.build_downloads import DownloadPlan, Nif
+from hexhub.formats.network import outbound_url
+from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.mirror.sources import git_scan
 from hexhub.mirror.sources.downloads import StillFetching
 from hexhub.mirror.sources.files import BATCH_MAX, SourceFiles

@@ -17,7 +17,7 @@ from datetime import datetime, timedelta
 from functools import lru_cache
 
 from hexhub.errors import BadUpstreamResponse, NotFound
-from hexhub.formats import time_budgets
+from hexhub.formats.network import time_budgets
 from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult
 from hexhub.mirror.client.upstream import Fetched
 from hexhub.mirror.registry.verified_files import REFETCH_INTERVAL, VerifiedFiles

@@ -17,8 +17,8 @@ import msgspec
 from hexhub.domain.rules import release_facts
 from hexhub.domain.rules.known_package import EntryEvidence, State
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
-from hexhub.formats import registry as wire, resource_path
-from hexhub.formats.registry_values import Contradiction
+from hexhub.formats.repository import registry as wire, resource_path
+from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.mirror.cache.file_cache import CachePolicy
 from hexhub.mirror.client.upstream import Fetched
 from hexhub.mirror.registry import legacy_flags

@@ -11,7 +11,7 @@ from cluster import ClusterError, using_disk_reserve
 from hexhub.derived import table_scans
 from hexhub.domain.operations import cached_files
 from hexhub.domain.rules.known_package import State
-from hexhub.formats import resource_path
+from hexhub.formats.repository import resource_path
 from hexhub.mirror.cache.cache_index import BATCH_MAX, CacheIndex
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.releases.release_status import ReleaseStatuses

@@ -11,7 +11,7 @@ from functools import partial
 import msgspec
 
 from hexhub.clock import Clock
-from hexhub.formats.tarball import Tarball
+from hexhub.formats.packages.tarball import Tarball
 from hexhub.sandbox.secret_scan.scanner import ScanResult, parse_scan_result
 from hexhub.sandbox.worker import Attachment, TaskTimeout, Worker, WorkerUnavailable
 

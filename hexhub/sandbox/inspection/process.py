@@ -7,7 +7,7 @@ from typing import Any, TypeAlias
 import msgspec
 
 from hexhub.errors import Malformed
-from hexhub.formats import tarball
+from hexhub.formats.packages import tarball
 from hexhub.sandbox import task_loop
 from hexhub.sandbox.secret_scan import search
 from hexhub.sandbox.secret_scan.process import scan

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from hexhub.errors import Malformed
-from hexhub.formats.version import SortKey, Version
+from hexhub.formats.packages.version import SortKey, Version
 from hexhub.sandbox.rendering import readme
 
 SHOWN_MAX = 30_000

@@ -8,9 +8,9 @@ from typing import Any
 import re2
 
 from hexhub.errors import Malformed
-from hexhub.formats.erlang_text import parse_config
-from hexhub.formats.inflate import inflate
-from hexhub.formats.tar_stream import read_tar
+from hexhub.formats.packages.inflate import inflate
+from hexhub.formats.packages.tar_stream import read_tar
+from hexhub.formats.terms.erlang_text import parse_config
 from hexhub.sandbox import task_loop
 from hexhub.sandbox.secret_scan import exemptions, search
 

@@ -16,7 +16,7 @@ from hexhub.hub import Hub
 from hexhub.schema import StagedRelease
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.sites.shared.publishing import approve_release
+from hexhub.sites.shared.releases.publishing import approve_release
 
 routes = Routes(api)
 

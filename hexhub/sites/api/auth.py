@@ -9,7 +9,7 @@ from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.catalog import packages
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import BadRequest, Forbidden, Unauthenticated
-from hexhub.formats.rate_limits import AUTH
+from hexhub.formats.configuration.rate_limits import AUTH
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

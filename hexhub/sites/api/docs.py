@@ -9,8 +9,8 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.domain.accounts import permissions
 from hexhub.domain.publishing import approvals, releases
 from hexhub.errors import NotFound
-from hexhub.formats import docs_archive
-from hexhub.formats.rate_limits import PUBLISH
+from hexhub.formats.configuration.rate_limits import PUBLISH
+from hexhub.formats.packages import docs_archive
 from hexhub.http import bodies, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

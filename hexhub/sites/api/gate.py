@@ -13,8 +13,8 @@ from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.errors import BadRequest, Invalid
 from hexhub.http import parameters, responses
 from hexhub.http.call import Call
-from hexhub.sites.shared import lock_reports, sarif
-from hexhub.sites.shared.lock_reports import Report
+from hexhub.sites.shared.projects import lock_reports, sarif
+from hexhub.sites.shared.projects.lock_reports import Report
 
 FORMATS = ("json", "text", "sarif")
 PATH_SIZE_MAX = 500

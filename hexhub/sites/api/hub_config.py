@@ -13,16 +13,17 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.domain.hub_config.rule_validation import rule_problem
 from hexhub.errors import Invalid, Malformed, Outdated
-from hexhub.formats import hub_config_file, text_file
-from hexhub.formats.hub_config_file import HubFile
+from hexhub.formats.configuration import hub_config_file
+from hexhub.formats.configuration.hub_config_file import HubFile
+from hexhub.formats.text import text_file
 from hexhub.http import bodies, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import etag_matches
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared import admin_networks
-from hexhub.sites.shared.hub_config import apply, export_config, warn_of_exclusions
+from hexhub.sites.shared.accounts import admin_networks
+from hexhub.sites.shared.configuration.hub_config import apply, export_config, warn_of_exclusions
 
 routes = Routes(api)
 SIZE_MAX = 2_000_000

@@ -10,7 +10,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api, organization
-from hexhub.sites.shared import invitations as shared
+from hexhub.sites.shared.accounts import invitations as shared
 
 routes = Routes(api)
 

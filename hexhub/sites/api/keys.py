@@ -11,7 +11,7 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import effective_credentials, organizations, permissions
 from hexhub.domain.auth import key_permissions, keys
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats.rate_limits import AUTH
+from hexhub.formats.configuration.rate_limits import AUTH
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

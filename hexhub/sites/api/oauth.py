@@ -17,8 +17,8 @@ from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients,
 from hexhub.domain.auth.device_codes import Codes
 from hexhub.domain.auth.tokens import IssuedTokens
 from hexhub.errors import OauthRefused, Unauthenticated
-from hexhub.formats import sealed
-from hexhub.formats.rate_limits import AUTH
+from hexhub.formats.configuration.rate_limits import AUTH
+from hexhub.formats.crypto import sealed
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes

@@ -7,7 +7,7 @@ from importlib import resources
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.formats import hub_config_schema
+from hexhub.formats.configuration import hub_config_schema
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.sites.api import access

@@ -9,7 +9,7 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.accounts.offboarding import Report
 from hexhub.domain.core.audit import Origin
-from hexhub.formats import group_advice
+from hexhub.formats.configuration import group_advice
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

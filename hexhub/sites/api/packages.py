@@ -19,7 +19,7 @@ from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query
 from hexhub.sites.api import access, paging, render, upstream
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 
 routes = Routes(api)
 

@@ -15,7 +15,7 @@ from hexhub.http.routes import Access, Routes
 from hexhub.schema import PUBLIC, ProjectLock
 from hexhub.sites.api import access, gate
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared import lock_reports, projects_json, projects_locks, projects_sbom
+from hexhub.sites.shared.projects import lock_reports, projects_json, projects_locks, projects_sbom
 
 routes = Routes(api)
 

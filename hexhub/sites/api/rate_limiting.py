@@ -10,7 +10,7 @@ from __future__ import annotations
 from hexhub.domain.auth import oauth_clients
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import TooManyRequests
-from hexhub.formats.rate_limits import EXCHANGE
+from hexhub.formats.configuration.rate_limits import EXCHANGE
 from hexhub.http import stale_permissions
 from hexhub.http.call import Call
 from hexhub.limits.rate_limits import RateLimitStatus

@@ -14,8 +14,8 @@ from hexhub.domain.operations import upstreams
 from hexhub.domain.publishing import admission, approvals, candidates, releases, requirements
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.errors import Invalid
-from hexhub.formats.rate_limits import PUBLISH
-from hexhub.formats.tarball import Tarball
+from hexhub.formats.configuration.rate_limits import PUBLISH
+from hexhub.formats.packages.tarball import Tarball
 from hexhub.http import bodies, otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -25,7 +25,8 @@ from hexhub.sites.api import access, approvals as api_approvals, render, upstrea
 from hexhub.sites.api.packages import cache_scope
 from hexhub.sites.api.pipeline import api, known_package, repository
 from hexhub.sites.api.uploads import UploadedPackage
-from hexhub.sites.shared import attestations, secret_scanning
+from hexhub.sites.shared.content import attestations
+from hexhub.sites.shared.releases import secret_scanning
 from hexhub.storage import Spooled
 from hexhub.storage.unpacked import MANY_FILES
 

@@ -28,7 +28,7 @@ from hexhub.schema import (
     Retirement,
     User,
 )
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared.catalog import visibility
 
 Object = dict[str, object]
 

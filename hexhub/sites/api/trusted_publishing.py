@@ -10,7 +10,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.domain.trusted_publishing import ci_claims, issuers, job_scopes, publishers
 from hexhub.domain.trusted_publishing.publishers import Granted, NotGranted
 from hexhub.errors import BadRequest, Forbidden, NotFound, OauthRefused
-from hexhub.formats.rate_limits import AUTH
+from hexhub.formats.configuration.rate_limits import AUTH
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

@@ -10,8 +10,8 @@ from typing import TypeVar
 
 from hexhub.domain.catalog import publishing_rules
 from hexhub.errors import Invalid, Malformed
-from hexhub.formats import tarball
-from hexhub.formats.tarball import Tarball
+from hexhub.formats.packages import tarball
+from hexhub.formats.packages.tarball import Tarball
 from hexhub.http.call import Call
 from hexhub.sandbox.inspection.inspector import InspectionResult
 from hexhub.sandbox.secret_scan.scanner import ScanResult

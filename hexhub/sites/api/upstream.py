@@ -17,7 +17,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.publishing import releases
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import NO_PAGE, HubError, NotFound
-from hexhub.formats import resource_path
+from hexhub.formats.repository import resource_path
 from hexhub.http import not_found_messages, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
@@ -25,7 +25,7 @@ from hexhub.mirror.mirror import Mirror
 from hexhub.schema import PUBLIC
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.sites.shared import archives
+from hexhub.sites.shared.content import archives
 
 routes = Routes(api)
 

@@ -7,14 +7,14 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.accounts import users
 from hexhub.domain.core import validation
 from hexhub.errors import Forbidden, NotFound
-from hexhub.formats.rate_limits import AUTH
+from hexhub.formats.configuration.rate_limits import AUTH
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
 from hexhub.sites.api import access, render, user_details
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared import account_emails
+from hexhub.sites.shared.accounts import account_emails
 
 routes = Routes(api)
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from aiohttp.web import BaseRequest
 
-from hexhub.formats import resource_path
+from hexhub.formats.repository import resource_path
 from hexhub.http.routes import Route, Router, segments
 from hexhub.sites.hexdocs import pages
 from hexhub.sites.hexdocs.access_tokens import SessionLoader

@@ -25,7 +25,7 @@ from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.schema import PUBLIC, Membership, Session
-from hexhub.sites.shared.docs_urls import DocsTarget
+from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
 SessionLoader: TypeAlias = Callable[[Call], Awaitable[None]]
 """Finds the session of a browser and sets the actor of the call."""

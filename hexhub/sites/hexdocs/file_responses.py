@@ -15,8 +15,8 @@ from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache.request_matcher import theme
 from hexhub.schema import Release
 from hexhub.sites.hexdocs import access_tokens, storage_shim
-from hexhub.sites.shared import docs_urls, package_links
-from hexhub.sites.shared.docs_urls import DocsTarget
+from hexhub.sites.shared.urls import docs_urls, package_links
+from hexhub.sites.shared.urls.docs_urls import DocsTarget
 from hexhub.storage.unpacked import Pack, PackedFile
 
 TYPES = {

@@ -15,8 +15,8 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.schema import Release
 from hexhub.sites.hexdocs import access_tokens, file_responses
-from hexhub.sites.shared import docs_urls
-from hexhub.sites.shared.docs_urls import DocsTarget
+from hexhub.sites.shared.urls import docs_urls
+from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
 LEFT_OUT = ("404.html", "search.html")
 

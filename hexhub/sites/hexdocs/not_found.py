@@ -14,8 +14,9 @@ from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
 from hexhub.sites.hexdocs import access_tokens
-from hexhub.sites.shared import docs_urls, package_links, visibility
-from hexhub.sites.shared.docs_urls import DocsTarget
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.urls import docs_urls, package_links
+from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
 OFFERED = 30
 STYLE = Markup(

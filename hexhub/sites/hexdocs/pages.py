@@ -11,7 +11,7 @@ from cluster import ClusterError
 from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.errors import HubError, Malformed, NotFound
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
@@ -20,8 +20,10 @@ from hexhub.schema import PUBLIC, Release
 from hexhub.sites.hexdocs import access_tokens, file_responses, generated, navigation, not_found
 from hexhub.sites.hexdocs.access_tokens import SessionLoader
 from hexhub.sites.repo_mirror import SHORT_TTL_S
-from hexhub.sites.shared import docs_markdown, docs_urls, package_links, upstream_docs, visibility
-from hexhub.sites.shared.docs_urls import DocsTarget
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.content import docs_markdown, upstream_docs
+from hexhub.sites.shared.urls import docs_urls, package_links
+from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
 ALLOW = Access("who may read the documentation")
 

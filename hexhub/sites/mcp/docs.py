@@ -12,15 +12,11 @@ from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.mcp import docs_references, results
 from hexhub.sites.mcp.packages import require_files, split
-from hexhub.sites.shared import (
-    docs_markdown,
-    package_links,
-    package_paths,
-    upstream_docs,
-    visibility,
-)
-from hexhub.sites.shared.docs_urls import DocsTarget
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
+from hexhub.sites.shared.content import docs_markdown, upstream_docs
+from hexhub.sites.shared.urls import package_links, package_paths
+from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
 FOUND_MAX = 15
 EDOC_MODULES = "modules-frame"

@@ -14,9 +14,9 @@ from hexhub import __version__
 from hexhub.domain.accounts import permissions
 from hexhub.domain.auth import oauth_clients
 from hexhub.errors import Forbidden, HubError, TooManyRequests, Unauthenticated
-from hexhub.formats import mcp
-from hexhub.formats.mcp import ProtocolError
-from hexhub.formats.rate_limits import READ
+from hexhub.formats.configuration.rate_limits import READ
+from hexhub.formats.network import mcp
+from hexhub.formats.network.mcp import ProtocolError
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes

@@ -10,24 +10,16 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import BadRequest, NotFound, RemovedUpstream, TooLarge
-from hexhub.formats.rule_names import display_name
+from hexhub.formats.configuration.rule_names import display_name
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.search import Query
-from hexhub.sites.shared import (
-    availability,
-    changelogs,
-    docs_markdown,
-    file_diff,
-    git_releases,
-    lock_reports,
-    package_advisories,
-    package_paths,
-    projects_locks,
-    rule_verdicts,
-    visibility,
-)
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog import availability, git_releases, package_advisories, visibility
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
+from hexhub.sites.shared.configuration import rule_verdicts
+from hexhub.sites.shared.content import changelogs, docs_markdown, file_diff
+from hexhub.sites.shared.projects import lock_reports, projects_locks
+from hexhub.sites.shared.urls import package_paths
 
 FOUND_MAX = 20
 VERSIONS_MAX = 30

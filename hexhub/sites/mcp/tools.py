@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from hexhub.errors import HubError, Unauthenticated
-from hexhub.formats import mcp
-from hexhub.formats.mcp import ProtocolError
+from hexhub.formats.network import mcp
+from hexhub.formats.network.mcp import ProtocolError
 from hexhub.http.call import Call
 from hexhub.sites.mcp import docs, packages, results
 from hexhub.sites.mcp.results import RESULT_SIZE_MAX

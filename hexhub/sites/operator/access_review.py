@@ -11,7 +11,7 @@ from hexhub.http.routes import Routes
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import access_review
+from hexhub.sites.shared.accounts import access_review
 
 routes = Routes(operator_pipeline)
 

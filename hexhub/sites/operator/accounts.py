@@ -27,7 +27,7 @@ from hexhub.schema import Key, KeyUse, Organization, User
 from hexhub.sites.operator.paging import list_response, table_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
-from hexhub.sites.shared import account_emails
+from hexhub.sites.shared.accounts import account_emails
 from hexhub.tasks import missing_administrators
 
 routes = Routes(operator_pipeline)

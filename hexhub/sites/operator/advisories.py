@@ -11,13 +11,13 @@ from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import advisories
 from hexhub.domain.projects import accepted_advisories
 from hexhub.errors import Invalid, Malformed
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
-from hexhub.sites.shared.lock_reports import acceptance_json
+from hexhub.sites.shared.projects.lock_reports import acceptance_json
 
 routes = Routes(operator_pipeline)
 

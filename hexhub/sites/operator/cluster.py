@@ -13,13 +13,13 @@ from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import LOCAL, READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.settings import DIFFERENCE
 from hexhub.sites.operator.specs import Query, Spec, json_response
-from hexhub.sites.shared import (
+from hexhub.sites.shared.membership import (
     cluster_changes,
     cluster_members,
     cluster_requests,
     cluster_safety,
-    task_status,
 )
+from hexhub.sites.shared.operations import task_status
 
 routes = Routes(operator_pipeline)
 

@@ -2,7 +2,7 @@
 
 The transaction that creates the job's row checks the request's idempotency key, so a retry through
 any node finds the same job. The response stays in the node's memory, outside the Raft log.
-`formats/admin_requests.py` lists the slow routes.
+`formats/network/admin_requests.py` lists the slow routes.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
 from hexhub.errors import HubError, StateConflict
-from hexhub.formats.admin_requests import JOB_HEADER, KEY_HEADER, NODE_HEADER, Behavior
+from hexhub.formats.network.admin_requests import JOB_HEADER, KEY_HEADER, NODE_HEADER, Behavior
 from hexhub.http import responses, stale_permissions
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call

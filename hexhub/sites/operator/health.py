@@ -7,7 +7,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import READ, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import health_checks
+from hexhub.sites.shared.operations import health_checks
 
 routes = Routes(operator_pipeline)
 

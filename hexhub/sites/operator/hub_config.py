@@ -7,13 +7,17 @@ import re
 from msgspec.structs import replace
 
 from hexhub.domain.hub_config import config_items, hub_config
-from hexhub.formats.hub_config_file import HubFile
+from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared.hub_config import apply as apply_files, export_config, warn_of_exclusions
+from hexhub.sites.shared.configuration.hub_config import (
+    apply as apply_files,
+    export_config,
+    warn_of_exclusions,
+)
 
 routes = Routes(operator_pipeline)
 

@@ -20,7 +20,7 @@ from hexhub.domain.operations import upstreams
 from hexhub.domain.publishing import candidates, imports, releases, requirements
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest, HubError, Invalid, Malformed, NotFound
-from hexhub.formats import docs_archive, tarball
+from hexhub.formats.packages import docs_archive, tarball
 from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

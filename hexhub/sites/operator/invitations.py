@@ -10,7 +10,7 @@ from hexhub.http.routes import Routes
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import invitations as shared
+from hexhub.sites.shared.accounts import invitations as shared
 
 routes = Routes(operator_pipeline)
 

@@ -11,7 +11,7 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.accounts import permissions
 from hexhub.domain.operations import jobs
 from hexhub.errors import Forbidden, NodeRequired, Unauthenticated
-from hexhub.formats.admin_requests import NODE_HEADER
+from hexhub.formats.network.admin_requests import NODE_HEADER
 from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

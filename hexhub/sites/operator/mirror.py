@@ -16,7 +16,7 @@ from hexhub.schema import PUBLIC, CachedFile
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
-from hexhub.sites.shared import upstreams
+from hexhub.sites.shared.configuration import upstreams
 
 routes = Routes(operator_pipeline)
 

@@ -11,8 +11,8 @@ from aiohttp.web import StreamResponse
 
 from cluster import ClusterError, View
 from hexhub.errors import BadUpstreamResponse, Invalid, Malformed, NotFound, TooLarge
-from hexhub.formats import resource_path
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
+from hexhub.formats.repository import resource_path
 from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

@@ -13,7 +13,7 @@ from hexhub.schema import PUBLIC, AllowedName, ReservedName
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import name_changes
+from hexhub.sites.shared.configuration import name_changes
 
 routes = Routes(operator_pipeline)
 

@@ -14,7 +14,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub import __version__
 from hexhub.domain.accounts import scopes
-from hexhub.formats.admin_requests import (
+from hexhub.formats.network.admin_requests import (
     KEY_HEADER,
     NODE_HEADER,
     PREFER_HEADER,

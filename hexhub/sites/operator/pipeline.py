@@ -15,7 +15,7 @@ from cluster import ClusterError
 from hexhub.domain.accounts import continued_access, permissions
 from hexhub.domain.core import audit
 from hexhub.errors import HubError, Unauthenticated
-from hexhub.formats.admin_requests import Scope, behavior_of
+from hexhub.formats.network.admin_requests import Scope, behavior_of
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Handler

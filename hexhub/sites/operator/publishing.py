@@ -14,7 +14,7 @@ from hexhub.sites.operator.command_jobs import request_key
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
-from hexhub.sites.shared.publishing import approve_release, change_rules
+from hexhub.sites.shared.releases.publishing import approve_release, change_rules
 from hexhub.tasks.secret_scans import rescan_job
 
 routes = Routes(operator_pipeline)

@@ -28,7 +28,7 @@ from hexhub.sites.operator.specs import (
     spec_of,
     wrong_content_type,
 )
-from hexhub.sites.shared import admin_networks
+from hexhub.sites.shared.accounts import admin_networks
 
 LOCAL_ONLY = "This operation is not available remotely. Run the command on the node, without --hub."
 SECRET_FIELDS = frozenset({"key", "passphrase", "password", "private_key", "secret"})

@@ -6,7 +6,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.errors import NodeRequired
-from hexhub.formats.admin_requests import (
+from hexhub.formats.network.admin_requests import (
     KEY_HEADER,
     NODE_HEADER,
     PREFER_HEADER,

@@ -11,7 +11,7 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.domain.catalog import downloads, owners
 from hexhub.domain.lifecycle import organization_removal, package_moves, removals
 from hexhub.errors import NotFound
-from hexhub.formats.version import sort_key
+from hexhub.formats.packages.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package

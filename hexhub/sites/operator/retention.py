@@ -13,7 +13,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import ExpiredRelease, Retention
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec, json_response
-from hexhub.sites.shared.retention import put_policy
+from hexhub.sites.shared.releases.retention import put_policy
 from hexhub.tasks import retention as retention_task
 
 routes = Routes(operator_pipeline)

@@ -14,7 +14,8 @@ from hexhub.schema import PUBLIC, Organization, Rule
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
-from hexhub.sites.shared import projects_locks, rule_verdicts
+from hexhub.sites.shared.configuration import rule_verdicts
+from hexhub.sites.shared.projects import projects_locks
 
 routes = Routes(operator_pipeline)
 

@@ -11,7 +11,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import takeovers
+from hexhub.sites.shared.operations import takeovers
 from hexhub.storage.ownership import require_claimable
 
 routes = Routes(operator_pipeline)

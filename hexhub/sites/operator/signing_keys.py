@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from hexhub.domain.operations import signing_keys
 from hexhub.errors import Invalid, Malformed
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub

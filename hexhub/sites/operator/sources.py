@@ -10,8 +10,9 @@ from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
 from hexhub.domain.operations import sources
 from hexhub.errors import Invalid, Malformed, NotFound, RefusedByRule, TooLarge
-from hexhub.formats import build_downloads, outbound_url
-from hexhub.formats.outbound_url import OutboundUrl
+from hexhub.formats.dependencies import build_downloads
+from hexhub.formats.network import outbound_url
+from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.http import blobs, bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -30,7 +31,7 @@ from hexhub.sites.operator.pipeline import (
     require_unrevoked,
 )
 from hexhub.sites.operator.specs import BYTES, Query, Spec
-from hexhub.sites.shared import source_content
+from hexhub.sites.shared.configuration import source_content
 
 routes = Routes(operator_pipeline)
 

@@ -5,7 +5,7 @@ parameters. A nullable parameter is optional, and so is a `bool`, which may be s
 A trailing underscore, which avoids a keyword or a module's name, is not part of the field's name.
 Declare a nested object as a `dict` with `Literal` keys, so that unknown fields are rejected.
 
-Where and how long a route runs is in `formats/admin_requests.py`, because the CLI needs that
+Where and how long a route runs is in `formats/network/admin_requests.py`, because the CLI needs that
 before it sends a request, and must not import the server.
 """
 
@@ -24,7 +24,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.core import validation
 from hexhub.errors import BadRequest, Invalid
-from hexhub.formats.spelling import suggestion
+from hexhub.formats.text.spelling import suggestion
 from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler

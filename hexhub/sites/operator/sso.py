@@ -17,7 +17,7 @@ from hexhub.schema import GroupMapping
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import sso_status
+from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks.sso_group_roles import (
     BATCH_SIZE,
     NEXT,

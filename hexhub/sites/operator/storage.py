@@ -19,7 +19,8 @@ from hexhub.http.routes import Handler, Routes
 from hexhub.hub import Hub
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import storage_sharing, takeovers
+from hexhub.sites.shared.membership import storage_sharing
+from hexhub.sites.shared.operations import takeovers
 from hexhub.storage.ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import Report

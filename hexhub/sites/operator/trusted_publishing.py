@@ -12,7 +12,7 @@ from hexhub.schema import Publisher
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import trusted_publishing as shared
+from hexhub.sites.shared.releases import trusted_publishing as shared
 
 routes = Routes(operator_pipeline)
 

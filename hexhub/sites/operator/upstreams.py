@@ -12,7 +12,7 @@ from hexhub.mirror.operations.repository_check import Outcome
 from hexhub.schema import NamedUpstream
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import upstreams
+from hexhub.sites.shared.configuration import upstreams
 
 routes = Routes(operator_pipeline)
 

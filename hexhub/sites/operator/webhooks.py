@@ -11,7 +11,7 @@ from hexhub.schema import Hook
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
-from hexhub.sites.shared import webhooks
+from hexhub.sites.shared.configuration import webhooks
 
 routes = Routes(operator_pipeline)
 

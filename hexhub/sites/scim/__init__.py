@@ -19,7 +19,7 @@ from aiohttp.web import Response, StreamResponse
 from cluster import ClusterError
 from hexhub.domain.core import scim_token, settings
 from hexhub.errors import HubError, NotFound, TooManyRequests, Unauthenticated, Unavailable
-from hexhub.formats.rate_limits import AUTH
+from hexhub.formats.configuration.rate_limits import AUTH
 from hexhub.http import auth, bodies, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes

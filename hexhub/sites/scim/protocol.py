@@ -21,7 +21,7 @@ from scim2_server.requests import ScimRequest
 from scim2_server.responses import ScimResponse
 from scim2_server.service import ScimService
 
-from hexhub.formats import bounded_json
+from hexhub.formats.text import bounded_json
 from hexhub.sites.scim import resources
 from hexhub.sites.scim.tables import Tables
 from hexhub.sites.scim.worker_request import WorkerRequest, WorkerResponse

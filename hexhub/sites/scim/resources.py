@@ -34,7 +34,7 @@ from scim2_models import (
     Uniqueness,
 )
 
-from hexhub.formats.control_characters import has_controls
+from hexhub.formats.text.control_characters import has_controls
 from hexhub.schema import ScimGroup, ScimUser
 
 RESULTS_MAX = 200

@@ -27,7 +27,7 @@ from cluster import Transaction, View
 from hexhub.domain.sso import scim
 from hexhub.domain.sso.scim import Outdated
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
-from hexhub.formats.strictness import REQUIRED_GROUP
+from hexhub.formats.configuration.strictness import REQUIRED_GROUP
 from hexhub.schema import ScimGroup, ScimUser
 from hexhub.sites.scim import resources
 from hexhub.sites.scim.resources import Group, User

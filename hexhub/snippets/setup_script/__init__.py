@@ -13,7 +13,7 @@ from importlib.resources import files
 from textwrap import indent
 
 from hexhub.domain.auth import oauth_clients
-from hexhub.formats import git_names
+from hexhub.formats.git import git_names
 
 SECTIONS = ("main", "hub", "http", "profile", "project", "edits", "tools", "old_setup", "common")
 COMMANDS = frozenset({"setup", "login", "status", "run", "logout", "undo", "help"})

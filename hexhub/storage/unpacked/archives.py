@@ -16,7 +16,7 @@ from hexhub.storage.unpacked.pack import File
 
 SIZE_MAX = 134_217_728
 FILES_MAX = 100_000
-"""Higher than the publishing limit (formats/file_tree.py), since older releases can exceed that."""
+"""Higher than the publishing limit (formats/packages/file_tree.py), since older releases can exceed that."""
 PATH_MAX = 1024
 READ_SIZE = 65_536
 GIT_HEAD = "HEAD"
@@ -45,7 +45,7 @@ def package_files(archive: bytes) -> Iterator[File]:
 
 def git_files(archive: bytes) -> Iterator[File]:
     """Yield a tarball's Git objects by ID, and the commit ID as GIT_HEAD. Raises Malformed."""
-    from hexhub.formats import git_objects  # deferred for startup time: it imports dulwich
+    from hexhub.formats.git import git_objects  # deferred for startup time: it imports dulwich
 
     for id, entry in git_objects.pack_entries(archive):
         yield File(id, entry, raw=True)

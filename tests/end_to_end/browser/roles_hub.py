@@ -25,7 +25,7 @@ from hexhub.domain.accounts import emails, users
 from hexhub.domain.core import mail_queue
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import identities, managed_accounts
-from hexhub.formats import outbound_url
+from hexhub.formats.network import outbound_url
 from hexhub.http.dispatch import Dispatcher
 from hexhub.schema.base import schema
 from tests.hexhub import grants, hubs, mirrors

@@ -20,7 +20,8 @@ from hexhub.cli.mirroring import bundle
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import Unavailable
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry as wire
 from tests.hexhub import faults, hubs
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.mirrors import mirror_settings

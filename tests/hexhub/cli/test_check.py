@@ -11,9 +11,9 @@ from aiohttp import test_utils, web
 
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from tests.hexhub.cli.commands import Node, Output, operated
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 

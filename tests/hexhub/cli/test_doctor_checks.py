@@ -20,7 +20,7 @@ from hexhub.cli.diagnostics import checks_local, checks_network
 from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.node import Options
 from hexhub.config import Config, load
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from hexhub.storage import s3_client
 from hexhub.tasks.clock_skew import ClockSkew
 from tests.hexhub.cli.commands import operated

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.formats import webhooks_signature
+from hexhub.formats.network import webhooks_signature
 from hexhub.schema import AuditRecord
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.packages import package

@@ -16,7 +16,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.hub_config.table_exports import EXPORTED, REPORTED, UNREPORTED
 from hexhub.domain.operations import mirror_settings, upstreams
 from hexhub.domain.trusted_publishing import issuers
-from hexhub.sites.shared.webhooks import WebhookCipher
+from hexhub.sites.shared.configuration.webhooks import WebhookCipher
 from hexhub.storage import ledger
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.test_hub_config import CHAT, KEY, kept

@@ -16,7 +16,7 @@ import pytest_asyncio
 
 from cluster import Transaction
 from hexhub.cli.imports import source_client
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from hexhub.mirror.signatures import verification
 from hexhub.schema import Mail, Owner, Release
 from tests.hexhub import faults, hubs

@@ -23,7 +23,7 @@ from hexhub.cli.remote import cluster_transport, job_polling
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, Unavailable
-from hexhub.formats import admin_requests
+from hexhub.formats.network import admin_requests
 from hexhub.http import forwarding
 from hexhub.schema import AuditRecord, Job
 from hexhub.sites import operator

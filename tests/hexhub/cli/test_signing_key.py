@@ -16,7 +16,8 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.encryption import StaleRootSecret
 from hexhub.domain.operations import signing_keys
 from hexhub.errors import Invalid, MemberTooOld
-from hexhub.formats import attestation, envelope, signing_key
+from hexhub.formats.crypto import attestation, signing_key
+from hexhub.formats.repository import envelope
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.schema import AuditRecord, Provenance, Release
 from tests.hexhub import hubs, mirrors

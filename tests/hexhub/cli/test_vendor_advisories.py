@@ -6,7 +6,7 @@ import tarfile
 import pytest
 
 from hexhub.domain.catalog import advisories
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.mirror.test_named_upstreams import MIX_LOCK
 from tests.hexhub.packages import package
 from tests.hexhub.vendors import with_vendor

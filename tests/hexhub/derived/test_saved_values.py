@@ -13,12 +13,12 @@ from hexhub.derived.release_lists import ReleaseLists
 from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core import audit
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from hexhub.repositories.chunks import Chunk, Chunks
 from hexhub.schema import PUBLIC, Package, Release
 from hexhub.search.catalogue import Catalogue
 from tests.hexhub import hubs
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
 

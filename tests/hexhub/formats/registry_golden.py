@@ -1,11 +1,11 @@
-"""The values of golden `decoded.json` files as the values of `formats/registry.py`."""
+"""The values of golden `decoded.json` files as the values of `formats/repository/registry.py`."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from hexhub.formats.registry import (
+from hexhub.formats.repository.registry import (
     Advisory,
     Dependency,
     Names,

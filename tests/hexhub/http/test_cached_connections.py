@@ -11,7 +11,7 @@ import uvloop
 
 from hexhub.http.response_cache import pending_misses
 from hexhub.http.server import HttpServer, TransferredConnection
-from hexhub.sites.shared import archives
+from hexhub.sites.shared.content import archives
 from tests.hexhub import hubs
 from tests.hexhub.raw import Wire, wire
 from tests.support.packages import tarball

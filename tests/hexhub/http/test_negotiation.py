@@ -8,7 +8,7 @@ import pytest
 import pytest_asyncio
 from hypothesis import given, settings, strategies as st
 
-from hexhub.formats import erlang_external
+from hexhub.formats.terms import erlang_external
 from hexhub.http import negotiation
 from tests.hexhub.hubs import ERLANG, Answer, Person, TestHub
 from tests.hexhub.packages import package

@@ -4,7 +4,7 @@ import pytest
 
 from hexhub.domain.auth.oauth_clients import JWT_BEARER
 from hexhub.errors import Malformed
-from hexhub.formats import rate_limits
+from hexhub.formats.configuration import rate_limits
 from tests.hexhub import hubs
 from tests.hexhub.grants import MIX
 from tests.hexhub.hubs import Person

@@ -12,7 +12,7 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import networks
-from hexhub.formats.rate_limits import RateLimits
+from hexhub.formats.configuration.rate_limits import RateLimits
 from hexhub.limits.rate_limit_sync import SILENT_S, SYNC_INTERVAL_S, LimitExchange
 from hexhub.limits.rate_limits import WINDOW_S, Limits, MemberCounts
 from hexhub.task_runner import TaskRunner

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from hexhub.errors import Malformed
-from hexhub.formats import mail_server
+from hexhub.formats.configuration import mail_server
 from hexhub.mail.sender import Sender
 from tests.hexhub import hubs
 from tests.hexhub.http import certificates

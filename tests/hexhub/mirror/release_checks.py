@@ -7,7 +7,7 @@ from unittest.mock import patch
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.node import app
 from tests.hexhub.cli.commands import operated
 from tests.ports import free_ports

@@ -10,14 +10,14 @@ from aiohttp.web import Response
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
 from hexhub.errors import NotFound
-from hexhub.formats import signing_key
-from hexhub.formats.registry_values import Severity
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.signatures import verification
 from tests.hexhub.domain.catalog.test_advisories import put
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
-from tests.hexhub.mirror.test_release_states import MANUAL
+from tests.hexhub.mirror.releases.test_release_states import MANUAL
 from tests.support.hex_upstream import LISTS
 from tests.support.locks import mix_lock
 from tests.support.source_registry import KEY

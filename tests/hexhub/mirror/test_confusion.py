@@ -10,7 +10,7 @@ import pytest
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
 from hexhub.domain.rules.upstream_names import CLASH
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import Requirement, package
 from tests.hexhub.repositories.test_merged import read

@@ -10,7 +10,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import organization_removal, package_moves, removals
 from hexhub.domain.rules import upstream_names
 from hexhub.domain.rules.upstream_names import Conflict
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.schema import FormerName, PublishingRules
 from tests.hexhub.browser import Browser

@@ -9,7 +9,8 @@ from datetime import timedelta
 import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry as wire
 from hexhub.storage import Spooled
 from tests.hexhub.mirrors import Pair
 from tests.support.packages import tarball

@@ -12,7 +12,8 @@ from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.operations import mirror_settings, secret_rotation, upstreams
 from hexhub.domain.operations.cached_files import with_path
 from hexhub.errors import Invalid
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import CachedFile, CachedFileUse, NamedUpstream, User
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person

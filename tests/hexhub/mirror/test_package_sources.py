@@ -12,9 +12,10 @@ import pytest
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import upstream_names
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.operations import cache_export, prefetch
-from hexhub.sites.shared import name_changes
+from hexhub.sites.shared.configuration import name_changes
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import docs, package
 from tests.hexhub.repositories.test_merged import read

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from hexhub.formats.registry_values import RetirementReason
+from hexhub.formats.repository.registry_values import RetirementReason
 from hexhub.mirror.registry import package_refresher
 from tests.hexhub.mirror.release_checks import gate, open_world, poll, releases
 from tests.support.hex_upstream import LISTS

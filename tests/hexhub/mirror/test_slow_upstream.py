@@ -13,7 +13,7 @@ from hexhub.mirror.client.connection_slots import ConnectionSlots
 from hexhub.mirror.signatures import verification
 from hexhub.repositories import signing
 from tests.hexhub import hubs
-from tests.hexhub.mirror.test_upstream_removals import Staff
+from tests.hexhub.mirror.registry.test_upstream_removals import Staff
 from tests.hexhub.mirrors import mirror_settings, mirroring
 from tests.support.polling import eventually
 

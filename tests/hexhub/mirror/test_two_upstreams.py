@@ -13,11 +13,11 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules.known_package import State
 from hexhub.errors import BadUpstreamResponse, NotFound
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import CachedFile, CachedFileUse
-from hexhub.sites.shared import upstreams
+from hexhub.sites.shared.configuration import upstreams
 from hexhub.sites.web.admin import mirror_cache
 from tests.hexhub import faults, hubs
 from tests.hexhub.cli.commands import Node, operated

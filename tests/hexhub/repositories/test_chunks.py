@@ -13,7 +13,8 @@ import pytest
 from hypothesis import given, settings, strategies as st
 
 from hexhub.derived.release_lists import ReleaseList
-from hexhub.formats import envelope, registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import envelope, registry as wire
 from hexhub.repositories import chunks as module
 from hexhub.repositories.chunks import Chunks
 from hexhub.schema import PUBLIC, Advisory, Package, Release

@@ -11,7 +11,7 @@ from hexhub.domain.lifecycle import organization_removal
 from hexhub.domain.rules import release_rules
 from hexhub.errors import NotFound
 from hexhub.schema import PUBLIC
-from hexhub.sites.shared import rule_verdicts
+from hexhub.sites.shared.configuration import rule_verdicts
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package

@@ -11,7 +11,8 @@ import pytest
 
 from cluster import Change
 from hexhub.errors import NotFound
-from hexhub.formats import registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry as wire
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.schema import PUBLIC, Package, Release

@@ -7,7 +7,7 @@ from datetime import timedelta
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package
 

@@ -10,9 +10,10 @@ from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
 from hexhub.errors import Unreachable
-from hexhub.formats import osv, registry as wire
-from hexhub.sites.shared import rule_verdicts
-from tests.hexhub.formats.test_osv import advisory
+from hexhub.formats.advisories import osv
+from hexhub.formats.repository import registry as wire
+from hexhub.sites.shared.configuration import rule_verdicts
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package
 from tests.hexhub.repositories.test_merged import read

@@ -21,13 +21,13 @@ from hexhub.domain.lifecycle import package_moves, removals, retention
 from hexhub.domain.projects import release_usage
 from hexhub.domain.rules import release_rules
 from hexhub.errors import Malformed, NotFound, Unavailable
-from hexhub.formats import git_objects
-from hexhub.formats.git_protocol import REQUEST_SIZE_MAX, packet
+from hexhub.formats.git import git_objects
+from hexhub.formats.git.git_protocol import REQUEST_SIZE_MAX, packet
 from hexhub.repositories import git_remotes
 from hexhub.schema import Downloads, Release
 from hexhub.tasks import usage_counters
 from hexhub.tasks.removed_objects import Eraser
-from tests.hexhub.formats.test_git import FILES, RESERVED, ids
+from tests.hexhub.formats.git.test_git import FILES, RESERVED, ids
 from tests.hexhub.packages import Requirement, package
 from tests.support.git import git as run_git
 from tests.support.packages import tarball
@@ -321,7 +321,7 @@ async def test_request_encodings_and_limits(hub, mara, monkeypatch):
     assert b"too large" in (await mara.post(UPLOAD, data=bomb, headers=gzipped)).body
     monkeypatch.setattr(git_remotes, "OBJECTS_MAX", 2)
     assert b"ERR a fetch has at most" in (await mara.post(UPLOAD, data=want(commit(OLD)))).body
-    monkeypatch.setattr("hexhub.formats.git_protocol.REQUEST_SIZE_MAX", 10)
+    monkeypatch.setattr("hexhub.formats.git.git_protocol.REQUEST_SIZE_MAX", 10)
     assert (await mara.post(UPLOAD, data=want(commit(OLD)))).status == 413
 
 

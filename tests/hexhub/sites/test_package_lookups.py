@@ -7,7 +7,7 @@ from pathlib import Path
 import hexhub.sites
 
 SITES = Path(hexhub.sites.__file__).parent
-LOOKUPS = ("shared/visibility.py", "shared/visible_lists.py")
+LOOKUPS = ("shared/catalog/visibility.py", "shared/catalog/visible_lists.py")
 ADMINISTRATION = ("operator/", "web/admin/")
 """Their pipelines admit only hub administrators, who manage every package."""
 TABLES = {"Package", "Release", "ExpiredRelease"}
@@ -21,11 +21,11 @@ EXCEPTIONS = {
     "api/pipeline.py known_package": "authorizes a write, and returns only the requested name",
     "api/releases.py _look_up_upstream": "keeps hosted names from being sent to the upstream",
     "repo.py policy": "reads a policy, which has its own visibility",
-    "shared/archives.py viewer": "test mode has no access control under /repo",
-    "shared/availability.py blocked_in_list": "annotates the entries that a lookup returned",
-    "shared/git_releases.py permitted": "reads on a thread, after packages.get",
-    "shared/package_links.py _resolve": "rewrites the links of a page that all its readers share",
-    "shared/projects_git.py verify": "reads expired releases too, after may_see",
+    "shared/content/archives.py viewer": "test mode has no access control under /repo",
+    "shared/catalog/availability.py blocked_in_list": "annotates the entries that a lookup returned",
+    "shared/catalog/git_releases.py permitted": "reads on a thread, after packages.get",
+    "shared/urls/package_links.py _resolve": "rewrites the links of a page that all its readers share",
+    "shared/projects/projects_git.py verify": "reads expired releases too, after may_see",
     "web/packages/cached_packages.py _hidden": "only removes names from a list",
 }
 

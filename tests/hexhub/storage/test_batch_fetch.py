@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from hexhub.errors import NotFound, StorageFull, Unavailable
-from hexhub.formats.checksum import sha256
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import disk_reserve, peers
 from hexhub.storage.group_commit import OBJECT_MAX
 from hexhub.storage.journal import Journal

@@ -10,7 +10,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.operations import storage_migration
 from hexhub.errors import StateConflict
-from hexhub.sites.shared import cluster_changes
+from hexhub.sites.shared.membership import cluster_changes
 from hexhub.storage.ownership import DeletionRefused
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings

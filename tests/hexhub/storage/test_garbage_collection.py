@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from hexhub.formats import envelope, registry
+from hexhub.formats.repository import envelope, registry
 from hexhub.schema import Release
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.s3 import S3Storage

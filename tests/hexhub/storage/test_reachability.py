@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from cluster import NoQuorum
-from hexhub.sites.shared import health_checks
+from hexhub.sites.shared.operations import health_checks
 from hexhub.storage import reachability
 from tests.hexhub.storage.several import several
 

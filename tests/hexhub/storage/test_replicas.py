@@ -10,7 +10,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import NotFound, Unavailable
 from hexhub.http import auth
-from hexhub.sites.shared.cluster_objects import ObjectCopy
+from hexhub.sites.shared.membership.cluster_objects import ObjectCopy
 from hexhub.storage import open_referenced, peers, replica_cache
 from hexhub.storage.backends import backend_of
 from hexhub.tasks import replica_objects

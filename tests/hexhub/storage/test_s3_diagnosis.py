@@ -13,7 +13,7 @@ import pytest
 from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.config import describe, load
 from hexhub.errors import CannotStart, Unavailable
-from hexhub.formats.s3_url import S3Url
+from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.node.components import backup_bucket_of, bucket_of
 from hexhub.storage import s3_client, s3_diagnosis
 from hexhub.storage.s3 import S3Storage

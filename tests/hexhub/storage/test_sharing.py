@@ -8,7 +8,7 @@ import pytest
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.storage_locations import Voter, is_outranked
 from hexhub.errors import StateConflict
-from hexhub.sites.shared import cluster_changes, cluster_safety, storage_sharing
+from hexhub.sites.shared.membership import cluster_changes, cluster_safety, storage_sharing
 from hexhub.storage import disk_reserve, ownership
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings

@@ -18,12 +18,12 @@ from hexhub.domain.lifecycle import package_moves, removals
 from hexhub.domain.operations import batches, jobs
 from hexhub.domain.publishing import approvals, releases
 from hexhub.errors import Forbidden, Unauthenticated
-from hexhub.formats import hub_config_file
+from hexhub.formats.configuration import hub_config_file
 from hexhub.http import auth, otp
 from hexhub.http.routes import ADMIN_API
 from hexhub.schema import Job, Package, PendingOperation, Release, Retirement, Session, Token
 from hexhub.sites.operator import pipeline
-from hexhub.sites.shared import hub_config as applying
+from hexhub.sites.shared.configuration import hub_config as applying
 from tests.hexhub.packages import package
 
 PACKAGE_WORK = {"upload", "retire_all"}

@@ -12,12 +12,12 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.projects import project_alerts, projects
 from hexhub.domain.projects.lock_findings import NO_ACCESS, CheckedRelease, Finding
 from hexhub.domain.rules import release_rules
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from hexhub.mail import text
 from hexhub.schema import Mail, ProjectFile, ProjectFindings, ProjectRelease
 from hexhub.task_runner import BatchFailed
 from hexhub.tasks.projects_checks import ProjectChecks
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball

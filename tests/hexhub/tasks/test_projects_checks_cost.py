@@ -6,7 +6,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.projects import lock_findings
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from hexhub.schema import Mail, Membership, Organization, ProjectFindings
 from hexhub.tasks.projects_checks import CHECK_EVERY, ProjectChecks
 from tests.support import aged_hub as aged

@@ -17,7 +17,7 @@ from hexhub.domain.operations import secret_rotation
 from hexhub.domain.sso import identities
 from hexhub.errors import Invalid
 from hexhub.schema import Identity, Mail, PendingSignUp, User
-from hexhub.sites.shared import sso_status
+from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks import sso_rechecks
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser

@@ -14,7 +14,7 @@ from standardwebhooks.webhooks import Webhook, WebhookVerificationError
 from hexhub.domain.core import events
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.webhooks import deliveries, webhooks
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.schema import Delivery, Hook, Mail
 from hexhub.tasks import webhooks_sender
 from hexhub.tasks.webhooks_sender import WebhookSender

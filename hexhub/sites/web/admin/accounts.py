@@ -9,11 +9,11 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.domain.accounts import emails, organizations, suspension, two_factor, users
 from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats import group_advice
+from hexhub.formats.configuration import group_advice
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, Package, User
-from hexhub.sites.shared import account_emails
+from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import api_key_forms, form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text

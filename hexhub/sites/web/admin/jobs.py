@@ -15,7 +15,7 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Job
-from hexhub.sites.shared import task_status
+from hexhub.sites.shared.operations import task_status
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.formatting import pluralize, size

@@ -11,7 +11,7 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.core import audit
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub

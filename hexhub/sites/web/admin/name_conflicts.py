@@ -11,7 +11,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, ReservedName
-from hexhub.sites.shared import name_changes
+from hexhub.sites.shared.configuration import name_changes
 from hexhub.sites.web.admin import pipeline, quotas
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text

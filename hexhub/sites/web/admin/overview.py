@@ -20,7 +20,7 @@ from hexhub.hub import Hub
 from hexhub.metrics.history import History, Sample, rates_between, sample
 from hexhub.metrics.page import Metrics
 from hexhub.schema import Organization, Package, User
-from hexhub.sites.shared import cluster_members
+from hexhub.sites.shared.membership import cluster_members
 from hexhub.sites.web.admin import (
     first_day,
     pipeline,

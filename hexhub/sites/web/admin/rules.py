@@ -11,7 +11,7 @@ from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package, Rule
-from hexhub.sites.shared import rule_verdicts
+from hexhub.sites.shared.configuration import rule_verdicts
 from hexhub.sites.web.admin import mirror_cache, pipeline
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text

@@ -19,7 +19,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.oidc.sso import ProviderSettings, SignInResult
 from hexhub.schema import Organization, User
-from hexhub.sites.shared import sso_status
+from hexhub.sites.shared.accounts import sso_status
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text

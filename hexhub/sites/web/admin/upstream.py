@@ -8,7 +8,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.operations import mirror_settings
 from hexhub.errors import Errors, Invalid, NotFound
-from hexhub.formats import signing_key
+from hexhub.formats.crypto import signing_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub

@@ -6,7 +6,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.shared import access_review
+from hexhub.sites.shared.accounts import access_review
 from hexhub.sites.web.admin import pipeline
 
 routes = Routes(pipeline.administration)

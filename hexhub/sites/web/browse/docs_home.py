@@ -10,7 +10,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import Query
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
 

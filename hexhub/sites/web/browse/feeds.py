@@ -11,13 +11,14 @@ from markupsafe import Markup
 from hexhub.derived import time_slices
 from hexhub.domain.accounts.permissions import FEED
 from hexhub.errors import NotFound
-from hexhub.formats.control_characters import for_markup
+from hexhub.formats.text.control_characters import for_markup
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import PublishedRelease
-from hexhub.sites.shared import package_paths, visibility
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.browse import subscription_urls
 from hexhub.sites.web.common import pages
 

@@ -14,8 +14,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Membership
 from hexhub.search import PublishedRelease, Query
-from hexhub.sites.shared import availability
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog import availability
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.guides import setup
 from hexhub.sites.web.packages import cached_descriptions, cached_packages

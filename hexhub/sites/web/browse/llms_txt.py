@@ -8,8 +8,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import Query
-from hexhub.sites.shared import package_paths
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages
 
 LISTED_MAX = 200

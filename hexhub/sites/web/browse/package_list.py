@@ -16,8 +16,9 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query, spelling
 from hexhub.search.query import FILTERS, split_filters, with_filters
-from hexhub.sites.shared import availability, package_paths
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog import availability
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
 

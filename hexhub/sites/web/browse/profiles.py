@@ -15,7 +15,7 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Owner, User
-from hexhub.sites.shared import availability, visibility
+from hexhub.sites.shared.catalog import availability, visibility
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.paging import paginate
 

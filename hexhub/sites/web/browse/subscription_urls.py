@@ -12,7 +12,7 @@ from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Package
-from hexhub.sites.shared import package_paths
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import api_key_forms, pages
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, form_pipeline, form_text
 

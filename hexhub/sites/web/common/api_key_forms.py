@@ -9,7 +9,7 @@ from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
 from hexhub.domain.projects import projects
 from hexhub.errors import Invalid
-from hexhub.formats import key_presets
+from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.schema import Key, KeyUse
 from hexhub.sites.web.common.form_pipelines import form_text

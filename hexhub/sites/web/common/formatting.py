@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 
 from markupsafe import Markup
 
-from hexhub.formats.control_characters import for_source
-from hexhub.formats.rule_names import display_name
-from hexhub.sites.shared.url_quoting import quote_path, quote_segment
+from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.text.control_characters import for_source
+from hexhub.sites.shared.urls.url_quoting import quote_path, quote_segment
 
 STEPS = (
     (60, 1, "second"),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hexhub.schema import PUBLIC
-from hexhub.sites.shared.package_paths import docs_path, package_path, release_path
+from hexhub.sites.shared.urls.package_paths import docs_path, package_path, release_path
 
 
 def package_address(each: object) -> str:

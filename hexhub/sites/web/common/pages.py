@@ -22,13 +22,13 @@ from hexhub.derived import time_slices
 from hexhub.domain.catalog import owners
 from hexhub.domain.operations import notices
 from hexhub.errors import HubError, NotFound
-from hexhub.formats.control_characters import for_markup
+from hexhub.formats.text.control_characters import for_markup
 from hexhub.http import responses, stale_permissions
 from hexhub.http.call import Call
 from hexhub.http.link_previews import is_preview_bot
 from hexhub.http.routes import Access, Handler
 from hexhub.hub import Branding, Hub
-from hexhub.sites.shared import docs_urls
+from hexhub.sites.shared.urls import docs_urls
 from hexhub.sites.web.common import (
     audit_values,
     browser_sessions,

@@ -13,12 +13,12 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.accounts import viewers
 from hexhub.domain.auth import keys
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats import key_presets
+from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Membership, Release
-from hexhub.sites.shared import git_releases, visibility
+from hexhub.sites.shared.catalog import git_releases, visibility
 from hexhub.sites.web.common import api_key_forms, form_errors, form_state, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,

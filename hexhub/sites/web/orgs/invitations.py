@@ -10,7 +10,7 @@ from hexhub.errors import Errors, Invalid, TooManyRequests
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
-from hexhub.sites.shared import account_emails, invitations as shared
+from hexhub.sites.shared.accounts import account_emails, invitations as shared
 from hexhub.sites.web.common import pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,

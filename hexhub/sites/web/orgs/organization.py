@@ -18,13 +18,13 @@ from hexhub.domain.accounts.organization_keys import ADMINISTERS
 from hexhub.domain.auth import keys
 from hexhub.domain.rules import policies
 from hexhub.errors import Forbidden, Invalid, NotFound
-from hexhub.formats import group_advice, key_presets
+from hexhub.formats.configuration import group_advice, key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
 from hexhub.search import Query
-from hexhub.sites.shared import availability
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog import availability
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages
 from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (

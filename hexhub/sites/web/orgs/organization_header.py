@@ -8,7 +8,7 @@ from typing import Any
 from hexhub.domain.accounts import effective_credentials, organizations
 from hexhub.http.call import Call
 from hexhub.schema import Organization, Policy, Quota, StagedRelease
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 
 KEYS_COUNTED_MAX = 99
 """Counting a key reads its row, and every organization page has this header."""

@@ -12,7 +12,7 @@ from hexhub.errors import BadRequest, Errors, Invalid, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, ProjectFindings, ProjectLock
-from hexhub.sites.shared import lock_reports, projects_json, projects_locks, projects_sbom
+from hexhub.sites.shared.projects import lock_reports, projects_json, projects_locks, projects_sbom
 from hexhub.sites.web.common import chart, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     SIGNED_IN,

@@ -12,7 +12,7 @@ from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
-from hexhub.sites.shared import package_paths
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import form_errors, pages, trusted_publishing_form
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,

@@ -10,11 +10,12 @@ from hexhub.domain.catalog import packages
 from hexhub.domain.core import provenance
 from hexhub.domain.publishing import approvals, ci_starters, metadata_changes
 from hexhub.errors import Invalid
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Release, StagedRelease
-from hexhub.sites.shared import package_paths, visibility
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import form_errors, pages, pending_approvals
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,

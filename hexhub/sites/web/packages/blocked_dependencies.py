@@ -10,10 +10,10 @@ from typing import NamedTuple
 from hexhub.domain.catalog import packages
 from hexhub.domain.rules.release_rules import Blocked, Verdict
 from hexhub.errors import Malformed, NotFound
-from hexhub.formats import version
+from hexhub.formats.packages import version
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release, Requirement
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared.catalog import visibility
 
 
 class BlockedDependency(NamedTuple):

@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from cachetools import LRUCache
 
 from hexhub.errors import HubError
-from hexhub.formats import tarball
+from hexhub.formats.packages import tarball
 from hexhub.sites.web.packages import cached_packages
 
 if TYPE_CHECKING:

@@ -11,12 +11,14 @@ from urllib.parse import urlencode
 from aiohttp.web import StreamResponse
 
 from hexhub.errors import NotFound
-from hexhub.formats.version import sort_key
+from hexhub.formats.packages.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.shared import availability, changelogs, file_diff, package_paths, visibility
-from hexhub.sites.shared.url_quoting import quote_segment
+from hexhub.sites.shared.catalog import availability, visibility
+from hexhub.sites.shared.content import changelogs, file_diff
+from hexhub.sites.shared.urls import package_paths
+from hexhub.sites.shared.urls.url_quoting import quote_segment
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import file_tree
 from hexhub.storage.unpacked import Pack

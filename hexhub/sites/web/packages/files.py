@@ -11,13 +11,15 @@ from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup, escape
 
 from hexhub.errors import NotFound
-from hexhub.formats import source_text
-from hexhub.formats.control_characters import for_source
+from hexhub.formats.text import source_text
+from hexhub.formats.text.control_characters import for_source
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
-from hexhub.sites.shared import package_paths, readmes, visibility
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.content import readmes
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import file_tree
 from hexhub.storage.unpacked import Pack

@@ -9,12 +9,13 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
-from hexhub.formats import resource_path
+from hexhub.formats.repository import resource_path
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
-from hexhub.sites.shared import package_paths, visibility
-from hexhub.sites.shared.url_quoting import quote_segment
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.urls import package_paths
+from hexhub.sites.shared.urls.url_quoting import quote_segment
 from hexhub.sites.web.common import pages
 
 routes = Routes(pages.web)

@@ -15,7 +15,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.schema import Organization
-from hexhub.sites.shared import package_paths
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import (
     form_errors,
     lockouts,

@@ -13,14 +13,9 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.shared import (
-    attestations,
-    availability,
-    git_releases,
-    package_advisories,
-    package_paths,
-    visibility,
-)
+from hexhub.sites.shared.catalog import availability, git_releases, package_advisories, visibility
+from hexhub.sites.shared.content import attestations
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.packages import (
     blocked_dependencies,

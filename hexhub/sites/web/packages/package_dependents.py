@@ -12,8 +12,8 @@ from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Requirement
 from hexhub.search import PackageSummary, Query
-from hexhub.sites.shared import projects_json
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
+from hexhub.sites.shared.projects import projects_json
 
 if TYPE_CHECKING:
     from cluster import View

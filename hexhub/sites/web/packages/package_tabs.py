@@ -16,11 +16,12 @@ from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import NotFound
-from hexhub.formats.version import sort_key
+from hexhub.formats.packages.version import sort_key
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, AuditRecord, Owner, Package, Release, Requirement, User
-from hexhub.sites.shared import changelogs, readmes, visibility
-from hexhub.sites.shared.availability import Availability
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.catalog.availability import Availability
+from hexhub.sites.shared.content import changelogs, readmes
 from hexhub.sites.web.common import chart, history, paging, retention_form, trusted_publishing_form
 from hexhub.sites.web.orgs.organization_publishing import APPROVALS
 from hexhub.sites.web.packages import (

@@ -14,7 +14,7 @@ from aiohttp import ClientError
 from hexhub import __version__
 from hexhub.domain.auth import oauth_clients
 from hexhub.errors import BadRequest
-from hexhub.formats.control_characters import has_controls
+from hexhub.formats.text.control_characters import has_controls
 from hexhub.http.call import Call
 from hexhub.outbound import http_client
 from hexhub.schema import OauthClient

@@ -16,7 +16,7 @@ from hexhub.http import auth, otp
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Link
-from hexhub.sites.shared import account_emails
+from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.common import browser_sessions, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     ANYONE,

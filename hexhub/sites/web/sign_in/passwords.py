@@ -16,7 +16,7 @@ from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import User
-from hexhub.sites.shared import account_emails
+from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.common import browser_sessions, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, form_text
 from hexhub.sites.web.sign_in import login

@@ -9,7 +9,7 @@ from hexhub.domain.core import validation
 from hexhub.errors import Errors, Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.shared import account_emails
+from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.common import pages, return_paths
 from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, form_secret, form_text
 from hexhub.sites.web.sign_in.login import start_session

@@ -23,7 +23,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.oidc.sso import ProviderSettings, ProviderUser
 from hexhub.schema import Identity
-from hexhub.sites.shared import account_emails
+from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.common import browser_sessions, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     ANYONE,

@@ -18,7 +18,7 @@ from hexhub.domain.core import encryption
 from hexhub.domain.sso import identities
 from hexhub.domain.sso.groups_claim import UNKNOWN
 from hexhub.errors import Malformed
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.oidc.sso import AuthorizationRequest, ProviderUser

@@ -12,7 +12,7 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import permissions, scopes
 from hexhub.domain.auth import keys, oauth_clients, tokens
 from hexhub.errors import Errors, Invalid
-from hexhub.formats import key_presets
+from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import KeyUse, Membership, Owner, Token

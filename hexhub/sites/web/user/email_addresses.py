@@ -10,7 +10,7 @@ from hexhub.domain.accounts import emails, users
 from hexhub.errors import Errors, Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.shared import account_emails
+from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,

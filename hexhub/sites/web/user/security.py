@@ -12,7 +12,7 @@ from markupsafe import Markup
 
 from hexhub.domain.accounts import two_factor
 from hexhub.errors import TooManyRequests
-from hexhub.formats import one_time_password, sealed
+from hexhub.formats.crypto import one_time_password, sealed
 from hexhub.http import otp
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

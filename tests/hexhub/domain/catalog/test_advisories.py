@@ -6,9 +6,10 @@ from typing import Any
 
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats import osv, registry
+from hexhub.formats.advisories import osv
+from hexhub.formats.repository import registry
 from tests.hexhub.domain.lifecycle.test_package_moves import move
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.registry import registry_package, versions
 from tests.support.locks import mix_lock

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from hexhub.domain.catalog.resolver import Candidate, Resolver, satisfies
-from hexhub.formats.version import Version, latest
+from hexhub.formats.packages.version import Version, latest
 
 VERSIONS = ("1.0.0", "1.1.0", "1.2.0-dev.1", "2.0.0-rc.1", "2.0.0", "3.0.0-dev.1")
 

@@ -10,7 +10,7 @@ import pytest
 
 import hexhub
 from hexhub.domain.core import events
-from hexhub.formats import webhooks_chat
+from hexhub.formats.network import webhooks_chat
 from hexhub.schema import AuditRecord
 from hexhub.tasks import webhooks_payloads
 from tests.hexhub.documented_events import PAGE, examples

@@ -20,7 +20,7 @@ from hexhub.domain.operations import batches, jobs, locks
 from hexhub.domain.publishing import releases
 from hexhub.domain.sso import group_roles
 from hexhub.errors import Invalid, MemberTooOld, NotFound, StateConflict
-from hexhub.formats import registry
+from hexhub.formats.repository import registry
 from hexhub.tasks import operations
 from hexhub.tasks.projects_checks import ProjectChecks
 from hexhub.tasks.removed_objects import Eraser

@@ -15,7 +15,7 @@ from hexhub.domain.core.encryption import StaleRootSecret
 from hexhub.domain.operations import secret_rotation
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Malformed
-from hexhub.formats import sealed
+from hexhub.formats.crypto import sealed
 from hexhub.schema import Hook, TwoFactor
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.tasks.test_webhooks_sender import SECRET, added

@@ -20,7 +20,7 @@ from hexhub.domain.publishing import (
     secret_scans,
 )
 from hexhub.errors import Invalid
-from hexhub.formats import tarball
+from hexhub.formats.packages import tarball
 from tests.hexhub.browser import Browser
 from tests.hexhub.domain.cascade.test_cascade import expire, operate, put, rows
 from tests.hexhub.packages import Requirement, docs, package

@@ -10,7 +10,7 @@ import pytest
 from hexhub.domain.rules import evaluation, release_rules
 from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import Invalid
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import Rule
 
 NOW = datetime(2026, 5, 1, tzinfo=UTC)

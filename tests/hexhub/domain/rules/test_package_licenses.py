@@ -7,7 +7,9 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
-from hexhub.formats import license_terms, registry as wire, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.licenses import license_terms
+from hexhub.formats.repository import registry as wire
 from hexhub.schema import Release
 from tests.hexhub.packages import package
 

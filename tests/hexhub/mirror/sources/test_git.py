@@ -5,7 +5,7 @@ import os
 import random
 import shutil
 
-from hexhub.formats import outbound_url
+from hexhub.formats.network import outbound_url
 from hexhub.http.blobs import Streamed
 from hexhub.mirror.sources import git_fetch, repositories
 from hexhub.schema import SourceRepository

@@ -5,7 +5,7 @@ import hashlib
 
 import pytest
 
-from hexhub.formats import build_downloads
+from hexhub.formats.dependencies import build_downloads
 from tests.end_to_end.mix import Mix, write_project
 from tests.hexhub.mirror.sources.world import with_source
 from tests.support.locks import mix_lock

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from hexhub.errors import Unreachable
-from hexhub.formats import outbound_url
+from hexhub.formats.network import outbound_url
 from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.sources import files, git_relay
 from tests.hexhub.mirror.sources.world import with_source

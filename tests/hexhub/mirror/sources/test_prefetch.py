@@ -8,7 +8,7 @@ import json
 import pytest
 
 from hexhub.cli.mirroring import bundle
-from hexhub.formats import build_downloads
+from hexhub.formats.dependencies import build_downloads
 from hexhub.storage.spool import one_chunk
 from tests.end_to_end import hex_clients
 from tests.end_to_end.mix import Mix, write_project

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from cluster import Transaction
 from hexhub import schema
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats import build_downloads, outbound_url
+from hexhub.formats.dependencies import build_downloads
+from hexhub.formats.network import outbound_url
 from tests.hexhub import grants
 from tests.hexhub.mirror.sources.test_nifs import LINUX, RELEASES, nif_package
 from tests.hexhub.packages import package

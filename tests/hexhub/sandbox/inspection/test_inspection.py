@@ -10,7 +10,7 @@ import pytest
 
 from hexhub.clock import Clock
 from hexhub.errors import Malformed
-from hexhub.formats.tarball import read, read_metadata
+from hexhub.formats.packages.tarball import read, read_metadata
 from hexhub.sandbox.inspection.inspector import InspectionResult, TarballInspector
 from hexhub.timings import Timings
 from tests.hexhub.formats.golden import load, read as golden

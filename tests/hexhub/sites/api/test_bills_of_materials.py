@@ -12,8 +12,9 @@ from packageurl import PackageURL
 from spdx_tools.spdx.parser.jsonlikedict.json_like_dict_parser import JsonLikeDictParser
 from spdx_tools.spdx.validation.document_validator import validate_full_spdx_document
 
-from hexhub.formats import sbom, spdx
-from hexhub.formats.sbom import Component
+from hexhub.formats.dependencies import sbom
+from hexhub.formats.dependencies.sbom import Component
+from hexhub.formats.licenses import spdx
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.sites.api.test_projects import AFFECTED, LOCK, PROJECTS, mara
 from tests.support.locks import mix_lock

@@ -8,8 +8,8 @@ from datetime import timedelta
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from tests.hexhub.domain.catalog.test_advisories import put
-from tests.hexhub.formats.test_lockfile import mutations
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.formats.dependencies.test_lockfile import mutations
 from tests.hexhub.sites.api.test_projects import AFFECTED, FILE, LOCK, PROJECTS, mara
 from tests.support.locks import mix_lock
 from tests.support.packages import Requirement, tarball

@@ -15,7 +15,7 @@ import pytest
 from hexhub.domain.accounts import permissions, sessions, users
 from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats.access_token import Claims, TokenKey
+from hexhub.formats.crypto.access_token import Claims, TokenKey
 from hexhub.schema import DeviceCode, Membership, OauthClient, Session, Token
 from tests.hexhub.grants import (
     DEVICE,

@@ -8,7 +8,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings, strategies as st
 
 from hexhub.domain.rules import policy_input
-from hexhub.formats import registry, signing_key
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import registry
 from tests.hexhub.hubs import Answer, Person, TestHub
 
 PATH = "/api/orgs/forest/policies/strict"

@@ -9,8 +9,8 @@ import pytest
 
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats import osv
-from tests.hexhub.formats.test_osv import advisory
+from hexhub.formats.advisories import osv
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.locks import mix_lock
 from tests.support.packages import Requirement, tarball

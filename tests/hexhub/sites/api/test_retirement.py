@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
 from tests.hexhub.registry import registry_package, versions

@@ -11,7 +11,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves, removals
 from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.errors import Malformed
-from hexhub.formats import attestation, signing_key
+from hexhub.formats.crypto import attestation, signing_key
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import docs, package
 from tests.support.issuer import issuing

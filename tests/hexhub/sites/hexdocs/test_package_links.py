@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.sites.shared.package_links import TRACKED_NAMES_MAX
+from hexhub.sites.shared.urls.package_links import TRACKED_NAMES_MAX
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub

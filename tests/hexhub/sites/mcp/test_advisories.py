@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.hexhub.domain.catalog.test_advisories import put
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 
 
 @pytest.mark.parametrize("outdated_import", [False, True])

@@ -12,7 +12,7 @@ from hexhub.domain.accounts import organizations, suspension, users
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles, identities
 from hexhub.schema import Identity, User
-from hexhub.sites.shared import sso_status
+from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks import sso_rechecks
 from tests.hexhub.sites.scim.directory import PATCH, directing
 

@@ -9,7 +9,7 @@ from hexhub.domain.accounts import emails, suspension, users
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles, managed_accounts, providers, scim as scim_users
 from hexhub.schema import Mail, Membership, Setting, User, UserGroups
-from hexhub.sites.shared import sso_status
+from hexhub.sites.shared.accounts import sso_status
 from hexhub.tasks import sso_group_roles
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import RemoteNode

@@ -9,7 +9,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import access_review
 from hexhub.domain.sso import group_roles, identities
 from hexhub.errors import MemberTooOld
-from hexhub.sites.shared import sso_status
+from hexhub.sites.shared.accounts import sso_status
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import bearer, code, exchange, second_factor
 from tests.hexhub.packages import package

@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from hexhub.formats.control_characters import for_source
+from hexhub.formats.text.control_characters import for_source
 from tests.hexhub.hubs import Answer, Person, TestHub
 from tests.hexhub.packages import crafted, metadata
 from tests.support.packages import docs_archive, tarball

@@ -11,10 +11,10 @@ import pytest
 
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import Answer, Person, TestHub
 from tests.support.packages import Requirement, docs_archive, tarball
 

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from hexhub.formats import key_presets
+from hexhub.formats.configuration import key_presets
 from hexhub.schema import Key
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated

@@ -7,10 +7,10 @@ from aiohttp import FormData
 
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from hexhub.schema import Key
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import TestHub
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball

@@ -15,11 +15,11 @@ from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import evaluation, release_rules, upstream_names
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from hexhub.mirror.releases import upstream_rows
 from hexhub.sites.web.packages import cached_packages
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.registry import registry_package
 from tests.support.packages import Requirement, tarball
 
@@ -246,7 +246,7 @@ async def test_a_large_upstream_package_is_read_off_the_event_loop(pair, monkeyp
 
     record(upstream_rows, "to_release_row")
     record(advisories, "with_local_advisories")
-    for module in ("mirror.releases.verdicts", "sites.shared.upstream_packages"):
+    for module in ("mirror.releases.verdicts", "sites.shared.catalog.upstream_packages"):
         monkeypatch.setattr(f"hexhub.{module}.OFF_LOOP_RELEASES", 0)
     assert snippets(await Browser(pair.hub).get("/packages/pine?show=versions"))
     assert len(threads) == 2

@@ -9,9 +9,9 @@ import pytest
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import Requirement, tarball
 

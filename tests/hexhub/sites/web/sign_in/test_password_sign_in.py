@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from hexhub.schema import Mail, User
-from hexhub.sites.shared import account_emails
+from hexhub.sites.shared.accounts import account_emails
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import code, second_factor

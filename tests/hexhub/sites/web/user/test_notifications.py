@@ -13,12 +13,12 @@ from hexhub.domain.catalog import advisories
 from hexhub.domain.core import mail_queue
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
-from hexhub.formats import osv
+from hexhub.formats.advisories import osv
 from hexhub.schema import AuditRecord, Mail
 from hexhub.sites.web.user.notifications import MAILS
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
-from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.mail.servers import Mailbox, mail_server
 from tests.hexhub.packages import package

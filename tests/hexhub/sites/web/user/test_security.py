@@ -8,7 +8,7 @@ import re
 import pyotp
 import pytest
 
-from hexhub.formats import one_time_password
+from hexhub.formats.crypto import one_time_password
 from hexhub.schema import Mail, TwoFactor
 from tests.hexhub import grants
 from tests.hexhub.browser import Browser, Page

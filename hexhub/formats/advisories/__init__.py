@@ -1,0 +1,1 @@
+"""Security advisories, with their version ranges and scores."""

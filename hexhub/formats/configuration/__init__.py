@@ -1,0 +1,1 @@
+"""The syntax of hub.yaml and settings, and the names that the CLI and web UI share."""

@@ -1,0 +1,1 @@
+"""Checksums, keys, signatures, tokens and encrypted secrets."""

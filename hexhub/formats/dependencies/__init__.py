@@ -1,0 +1,1 @@
+"""A project's dependencies: lock files, build downloads, package URLs and SBOMs."""

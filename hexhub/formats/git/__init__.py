@@ -1,0 +1,1 @@
+"""The names, objects and protocol of Git remotes."""

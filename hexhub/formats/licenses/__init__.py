@@ -1,0 +1,1 @@
+"""License IDs, names and expressions."""

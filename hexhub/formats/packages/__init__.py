@@ -1,0 +1,1 @@
+"""Package tarballs, documentation archives and version numbers."""

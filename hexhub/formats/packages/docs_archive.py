@@ -1,0 +1,67 @@
+"""Validates documentation archives during a publish request."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hexhub.errors import Malformed
+from hexhub.formats.crypto.checksum import Buffer, sha256
+from hexhub.formats.packages.file_tree import (
+    SIZE_MAX as CONTENTS_SIZE_MAX,
+    ArchiveEntry,
+    FileTree,
+    tar_size_max,
+)
+from hexhub.formats.packages.inflate import inflate
+from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX as ARCHIVE_SIZE_MAX
+from hexhub.formats.packages.version import Version
+
+__all__ = ["ARCHIVE_SIZE_MAX", "CONTENTS_SIZE_MAX", "DocsArchive", "check"]
+
+INDEX = "index.html"
+
+
+@dataclass(frozen=True, slots=True)
+class DocsArchive:
+    """A documentation archive that is safe to unpack.
+
+    `checksum` (SHA-256) and `size` describe the compressed file. `files` lists the entries in
+    archive order. Symbolic links are validated but never served.
+    """
+
+    checksum: bytes
+    size: int
+    files: tuple[ArchiveEntry, ...]
+
+
+def check(data: Buffer) -> DocsArchive:
+    """Validate a documentation archive without holding its pages in memory. Raises Malformed."""
+    with memoryview(data) as view:
+        try:
+            return _check_view(view)
+        except Malformed as error:
+            problem = str(error)
+    # Raise a new error: the original traceback references the view, which prevents closing an mmap.
+    raise Malformed(problem)
+
+
+def _check_view(view: memoryview) -> DocsArchive:
+    if len(view) > ARCHIVE_SIZE_MAX:
+        raise Malformed("too big")
+    tree = FileTree()
+    tar = inflate([view], size_max=tar_size_max(), too_big="too big (uncompressed)")
+    for _ in tree.read(tar):
+        pass
+    if not any(entry.path == INDEX and entry.type == "regular" for entry in tree.entries):
+        raise Malformed("index.html missing")
+    if any(map(_is_version, tree.top_level_names())):
+        raise Malformed("root file or directory name not allowed to match a semver version")
+    return DocsArchive(sha256(view), len(view), tuple(tree.entries))
+
+
+def _is_version(name: str) -> bool:
+    try:
+        Version.parse(name)
+    except Malformed:
+        return False
+    return True

@@ -1,0 +1,1 @@
+"""The paths and signed registry resources of a Hex repository."""

@@ -1,0 +1,1 @@
+"""Decodes, parses, escapes and quotes untrusted text."""

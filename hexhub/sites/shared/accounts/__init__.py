@@ -1,0 +1,1 @@
+"""Invitations, account emails, access reviews and administrator access."""

@@ -1,0 +1,1 @@
+"""Looks up the packages and releases that a caller may see or install."""

@@ -1,0 +1,1 @@
+"""Configures a hub: hub.yaml, rules, upstreams, sources and webhooks."""

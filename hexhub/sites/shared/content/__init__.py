@@ -1,0 +1,1 @@
+"""Serves, renders and compares the files of releases."""

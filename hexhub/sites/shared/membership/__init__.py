@@ -1,0 +1,1 @@
+"""Reports and changes the members of the cluster."""

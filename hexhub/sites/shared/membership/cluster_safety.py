@@ -1,0 +1,92 @@
+"""Checks whether a voter can be stopped or removed, for `hexhub cluster status --wait`."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import closing
+
+from cluster import NoLeader
+from hexhub import membership
+from hexhub.errors import Unavailable
+from hexhub.hub import Hub
+from hexhub.sites.shared.membership import storage_sharing
+from hexhub.sites.shared.membership.cluster_objects import (
+    LostObject,
+    ObjectCopy,
+    References,
+    describe_lost,
+)
+from hexhub.storage.backends import layers_of
+
+CATCH_UP_S = 1.0
+POLL_S = 0.05
+
+
+async def check(hub: Hub, wait_s: float) -> dict[str, object]:
+    """Report whether every voter responds, and has all earlier writes and their objects.
+
+    The members' own counts may be outdated, so this compares their disks with a new scan. Later
+    writes are ignored; otherwise a busy hub would never pass.
+    """
+    lost: list[LostObject] = []
+    obstacle = ""
+    try:
+        lost = await _require_safe(hub, wait_s)
+    except NoLeader:
+        obstacle = "the cluster has no leader"
+    except Unavailable as error:
+        obstacle = str(error)
+    voters = len(hub.node.voters())
+    return {"safe": not obstacle, "waits_for": obstacle, "voters": voters, "lost": lost}
+
+
+async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
+    """Raise Unavailable with the obstacle, or return the objects that no member stores."""
+    node = hub.node
+    if membership.has_departed(node) or node.members()[0].role == "joining":
+        raise Unavailable(f"{node.settings.name} is not a cluster member")
+    if not hub.state.serves_reads:
+        raise Unavailable(hub.state.current.reason)
+    unverified = await storage_sharing.unverified_members(hub)
+    if reason := storage_sharing.not_ready_reason(hub):
+        raise Unavailable(f"{reason} on {node.settings.name}: run `hexhub doctor` there")
+    await hub.store.barrier()
+    index, voter_ids = hub.store.applied, node.voter_ids
+    await _require_voters(hub, index)
+    names = sorted(member.name for member in node.voters())
+    for each in unverified:
+        if each.name in names:
+            raise Unavailable(f"the storage of {each.name} is not verified: {each.detail}")
+    peers = layers_of(hub.storage).peers
+    if peers is None:
+        return []
+    if await peers.reachability.delays_writes():
+        raise Unavailable(f"another voter cannot connect to {node.settings.name} yet")
+    copy = ObjectCopy(
+        inventory=peers.inventory,
+        members=node.members,
+        targets=names,
+        copies=len(names),
+        clock=hub.clock,
+    )
+    with closing(References(hub.store)) as references:
+        await copy.run(await references.take(), wait_s)
+    if copy.pending:
+        counts = (f"{name} lacks {count} objects" for name, count in copy.missing.items() if count)
+        raise Unavailable(", ".join(counts))
+    lost = await describe_lost(hub.store, copy.lost)
+    await _require_voters(hub, index)  # one may have failed meanwhile
+    if node.voter_ids != voter_ids:
+        raise Unavailable("the voters changed during the check")
+    return lost
+
+
+async def _require_voters(hub: Hub, index: int) -> None:
+    if names := await hub.node.unresponsive_voters():
+        raise Unavailable(f"no response from {', '.join(names)}")
+    deadline = hub.clock.monotonic() + CATCH_UP_S
+    while behind := [member for member in hub.node.voters() if member.applied < index]:
+        if hub.clock.monotonic() > deadline:
+            lags = (f"{each.name} is {index - each.applied} entries behind" for each in behind)
+            raise Unavailable(", ".join(lags))
+        await asyncio.sleep(POLL_S)

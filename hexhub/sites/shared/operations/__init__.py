@@ -1,0 +1,1 @@
+"""A node's health, background tasks and owned locations."""

@@ -1,0 +1,167 @@
+"""The health checks of a node."""
+
+from __future__ import annotations
+
+import re
+
+from hexhub.backup.ownership import DESTINATION, is_suspended
+from hexhub.domain.rules import upstream_names
+from hexhub.errors import BadRequest
+from hexhub.http.call import Call
+from hexhub.hub import Hub
+from hexhub.sites.shared.membership import cluster_members, storage_sharing
+from hexhub.sites.shared.operations import takeovers
+from hexhub.storage.backends import layers_of
+from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
+
+NOT_REACHED = "not reachable by other voters"
+
+Result = tuple[dict[str, object], int]
+"""The response body and status."""
+
+
+async def live(call: Call) -> Result:
+    """Liveness check: the process is responding."""
+    return {"status": "ok"}, 200
+
+
+async def read(call: Call) -> Result:
+    """Read health check: return 200 if this node serves reads, or else 503.
+
+    With `max_stale`, the node's data must be at most that many seconds old.
+    """
+    reason = cluster_members.out_of_service(call.hub) or storage_sharing.mismatch(call.hub)
+    if call.hub.node.integrity.damage or not call.hub.node.replica:  # a replica has `max_stale`
+        reason = reason or _table_problem(call.hub)
+    if (max_stale := call.query.get("max_stale")) is not None:
+        if not re.fullmatch(r"[0-9]{1,9}", max_stale):
+            raise BadRequest("max_stale must be a whole number of seconds")
+        if not call.hub.node.in_sync_within(int(max_stale)):
+            reason = reason or "stale"
+    elif cluster_members.is_stale_replica(call.hub):
+        reason = reason or "stale"
+    disk = storage_sharing.replicated_disk(call.hub)
+    # Kubernetes continues a rollout when this check passes.
+    if not reason and disk is not None and await disk.reachability.delays_reads():
+        reason = NOT_REACHED
+    with call.hub.store.view() as view:
+        applied = view.applied
+    return ({"status": reason or "ok", "applied": applied}, 503 if reason else 200)
+
+
+async def ready(call: Call) -> Result:
+    """Readiness check: this node accepts writes."""
+    missing = await _not_ready_reason(call.hub)
+    return ({"status": missing or "ok"}, 503 if missing else 200)
+
+
+async def _not_ready_reason(hub: Hub) -> str | None:
+    """Return the reason why this node cannot accept writes, or None."""
+    if not hub.state.is_active:
+        return hub.state.current.summary
+    if reason := cluster_members.out_of_service(hub) or _table_problem(hub):
+        return reason
+    if hub.files.collector.ownership.status.detached:
+        return "storage detached"
+    state = hub.node.status()
+    if state.disk_read_only:
+        return "disk read-only"
+    if not state.quorum:
+        return "no quorum"
+    if state.disk_free < hub.node.settings.disk_reserve:
+        return "disk full"
+    if not await hub.storage.writable():
+        return "storage cannot be written"
+    if reason := storage_sharing.not_ready_reason(hub):
+        return reason
+    disk = storage_sharing.replicated_disk(hub)
+    if disk is not None and await disk.reachability.delays_writes():
+        return NOT_REACHED
+    return None
+
+
+def _bucket_diagnosis(hub: Hub) -> dict[str, str]:
+    """Return `cause` and `fix` if the bucket does not accept writes. They are public."""
+    bucket = layers_of(hub.storage).bucket
+    diagnosis = bucket.diagnosis if bucket else None
+    return diagnosis._asdict() if diagnosis else {}
+
+
+def _lost_data(hub: Hub) -> dict[str, object]:
+    """Report an empty hub that found another hub's data. This does not affect the node's status."""
+    if (location := takeovers.location_to_restore(hub)) is None:
+        return {}
+    return {"data": {"ok": False, "reason": describe_empty_hub(location), "advice": RESTORE_ADVICE}}
+
+
+def _backups(hub: Hub) -> dict[str, object]:
+    """Report a backup destination that this hub may not use. It does not affect the status."""
+    if (status := takeovers.locations(hub).get(DESTINATION)) is None:
+        return {}
+    return {"backups": {"ok": not is_suspended(status), "ownership": status.state}}
+
+
+def _table_problem(hub: Hub) -> str | None:
+    if hub.node.integrity.damage:
+        return "tables damaged"
+    return "snapshot transfer failed" if hub.node.integrity.transfer_failure else None
+
+
+def _upstream(hub: Hub) -> dict[str, object]:
+    """Return the upstream's health, which does not affect the node's status."""
+    if hub.mirror is None:
+        return {}
+    circuit, settings = hub.mirror.upstream.circuit.state, hub.mirror.upstream.settings
+    with hub.store.view() as view:
+        clashes = len(upstream_names.list_conflicts(view))
+    return {
+        "upstream": {
+            "ok": circuit == "closed" and not clashes and not settings.key_unknown,
+            "circuit": circuit,
+            "offline": settings.offline,
+            **({"key_unknown": True} if settings.key_unknown else {}),
+            "name_clashes": clashes,
+        }
+    }
+
+
+async def components(call: Call) -> Result:
+    """Return the health of each component."""
+    state = call.hub.node.status()
+    missing = await _not_ready_reason(call.hub)
+    writable = await call.hub.storage.writable()
+    room = state.disk_free >= call.hub.node.settings.disk_reserve and not state.disk_read_only
+    return (
+        {
+            "status": "degraded" if missing else "ok",
+            "node": state.node,
+            **({"reason": missing} if missing else {}),
+            "parts": {
+                "cluster": {
+                    "ok": state.quorum and call.hub.state.is_active,
+                    "state": call.hub.state.current.name,
+                    "role": state.role,
+                    **(
+                        {"refused": cluster_members.describe_rejected_peers(state)}
+                        if state.refused
+                        else {}
+                    ),
+                },
+                "tables": {"ok": room and not _table_problem(call.hub), "applied": state.applied},
+                "storage": {
+                    "ok": writable and call.hub.storage.damaged == 0,
+                    "writable": writable,
+                    **_bucket_diagnosis(call.hub),
+                    "damaged": call.hub.storage.damaged,
+                    "missing": call.hub.storage.damage.missing,
+                    "ownership": call.hub.files.collector.ownership.status.state,
+                    "behind": call.hub.storage.behind,
+                    **storage_sharing.health(call.hub),
+                },
+                **_backups(call.hub),
+                **_lost_data(call.hub),
+                **_upstream(call.hub),
+            },
+        },
+        503 if missing else 200,
+    )

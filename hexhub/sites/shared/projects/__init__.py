@@ -1,0 +1,1 @@
+"""Checks lock files, and reports on projects."""

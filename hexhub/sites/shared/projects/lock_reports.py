@@ -1,0 +1,245 @@
+"""The result of a lock file check, as JSON and as text."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cached_property
+from typing import Any
+
+from hexhub.derived import time_slices
+from hexhub.domain.projects import accepted_advisories, lock_findings
+from hexhub.domain.projects.lock_findings import (
+    NO_ACCESS,
+    NO_UPSTREAM,
+    OTHER_REPOSITORY,
+    OUTAGE,
+    CheckedRelease,
+    Finding,
+)
+from hexhub.formats.dependencies.lockfile import ExternalDependency
+from hexhub.formats.text.control_characters import for_terminal
+from hexhub.schema import PUBLIC, AcceptedAdvisory
+
+NOT_CHECKED = {
+    OUTAGE: "the upstream is unavailable",
+    NO_ACCESS: "possibly private, and not readable with these credentials",
+    NO_UPSTREAM: "this hub has no upstream",
+    OTHER_REPOSITORY: "third-party repository, or no permission to read it",
+}
+CONTRADICTED = "the upstream's list and registry entry disagree"
+SUMMARY_MAX = 5
+
+
+@dataclass(frozen=True)
+class Report:
+    """`file` is the kind of lock file."""
+
+    file: str
+    releases: Sequence[CheckedRelease]
+    external: Sequence[ExternalDependency]
+
+    @cached_property
+    def found(self) -> list[CheckedRelease]:
+        """Releases with findings, the most severe first."""
+        named = [each for each in self.releases if each.findings]
+        return sorted(named, key=lambda each: -lock_findings.rank(each.worst))
+
+    @cached_property
+    def unavailable(self) -> int:
+        """How many releases an upstream outage left unchecked."""
+        return sum(each.not_checked == OUTAGE for each in self.releases)
+
+    @cached_property
+    def inaccessible(self) -> int:
+        """How many possibly private releases the caller's credentials left unchecked."""
+        return sum(each.not_checked == NO_ACCESS for each in self.releases)
+
+    @property
+    def incomplete(self) -> bool:
+        """Whether an upstream outage or missing permissions left any release unchecked."""
+        return bool(self.unavailable or self.inaccessible)
+
+    @property
+    def worst(self) -> str | None:
+        """The highest severity in the report, or None without findings."""
+        return self.found[0].worst if self.found else None
+
+    def outcome(self, threshold: str | None = None) -> str:
+        """`failed`, `incomplete` or `passed`. Without a threshold every finding counts."""
+        if self.found and lock_findings.rank(self.worst) >= lock_findings.rank(threshold):
+            return "failed"
+        return "incomplete" if self.incomplete else "passed"
+
+    def not_checked(self) -> Iterator[str]:
+        """The dependencies that were not checked, as `name (reason)`."""
+        yield from map(str, self.external)
+        for each in self.releases:
+            if each.not_checked:
+                reason = CONTRADICTED if each.contradicted else NOT_CHECKED[each.not_checked]
+                yield f"{name(each)} ({reason})"
+
+
+async def as_json(report: Report, threshold: str | None = None) -> dict[str, Any]:
+    """The report for the API."""
+    return {
+        "file": report.file,
+        "outcome": report.outcome(threshold),
+        "packages": len(report.releases),
+        "worst": report.worst,
+        "findings": await time_slices.gather(map(_release_json, report.found)),
+        "accepted": await time_slices.gather(
+            _identity(each)
+            | _finding_json(one)
+            | {"reason": row.reason, "expires_on": row.expires_on}
+            for each in report.releases
+            for one, row in each.accepted
+        ),
+        "not_checked": await time_slices.gather(_not_checked_json(report)),
+        "not_judged": await time_slices.gather(report.not_checked()),
+        "stale": [name(each) for each in report.releases if each.stale],
+    }
+
+
+def acceptance_json(row: AcceptedAdvisory, now: datetime) -> dict[str, Any]:
+    """An acceptance for the API, the CLI and the pages."""
+    return {
+        "organization": row.organization,
+        "project": row.project or None,
+        "advisory": row.advisory,
+        "reason": row.reason,
+        "expires_on": row.expires_on,
+        "expired": accepted_advisories.is_expired(row, now),
+        "accepted_by": row.accepted_by,
+        "accepted_at": row.accepted_at,
+    }
+
+
+def _not_checked_json(report: Report) -> Iterator[dict[str, Any]]:
+    for one in report.external:
+        yield {
+            "repository": None,
+            "package": one.name,
+            "version": one.version,
+            "reason": one.source,
+        }
+    for each in report.releases:
+        if each.not_checked:
+            state = {"state": "contradicted"} if each.contradicted else {}
+            yield _identity(each) | {"reason": each.not_checked} | state
+
+
+def _identity(each: CheckedRelease) -> dict[str, Any]:
+    release = each.release
+    return {"repository": release.organization, "package": release.name, "version": release.version}
+
+
+def _finding_json(one: Finding) -> dict[str, Any]:
+    return {
+        "kind": one.kind,
+        "severity": one.severity,
+        "id": one.id,
+        "aliases": list(one.aliases),
+        "text": one.text,
+        "url": one.url,
+    }
+
+
+def _release_json(each: CheckedRelease) -> dict[str, Any]:
+    return _identity(each) | {
+        "severity": each.worst,
+        "reasons": list(map(_finding_json, each.findings)),
+        "clean_version": each.clean,
+        "held_by": list(each.held_by),
+    }
+
+
+def name(each: CheckedRelease) -> str:
+    """A release as `jason 1.4.1` or `acme/core 2.0.0`."""
+    of = each.release
+    return f"{'' if of.organization == PUBLIC else f'{of.organization}/'}{of.name} {of.version}"
+
+
+def remedy(each: CheckedRelease) -> str:
+    """Return advice for resolving a release's findings, such as `update to 1.4.1`."""
+    if any(one.kind == "checksum" for one in each.findings):
+        return "find out whether the release or the lock file was changed, then lock it again"
+    if lock_findings.WITHHELD in each.findings:
+        allow = f"hexhub package allow hexpm/{each.release.name} --wins upstream"
+        return (
+            "depend on the local package, and check a private one with an API key that can read it; "
+            f"if the upstream one is trusted, `{allow}` serves it instead"
+        )
+    if each.clean:
+        return f"update to {each.clean}"
+    if each.held_by:
+        return f"a clean version conflicts with {', '.join(each.held_by)}"
+    return "no clean version is known"
+
+
+def describe(one: Finding) -> str:
+    """A finding in one line."""
+    return f"{one.id}: {one.text}" if one.kind == "advisory" else one.text
+
+
+def failure_message(report: Report) -> str:
+    """The most severe findings in one line."""
+    first, more = report.found[:SUMMARY_MAX], len(report.found) - SUMMARY_MAX
+    named = "; ".join(f"{name(each)} ({each.worst}): {remedy(each)}" for each in first)
+    return named + (f"; and {more} more" if more > 0 else "")
+
+
+def incomplete_message(report: Report) -> str:
+    """Why the check is incomplete."""
+    if report.inaccessible:
+        return (
+            f"The check is incomplete: {report.inaccessible} of {len(report.releases)} releases "
+            "may be private and were not checked. Use an API key that can read them, or list "
+            "repositories outside this hub in third_party (--third-party)."
+        )
+    if contradicted := sum(each.contradicted for each in report.releases):
+        return (
+            f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases "
+            f"were not checked. For {contradicted}, {CONTRADICTED}, so a cache is outdated, "
+            "or an upstream hub blocks them: check the lock file there. Otherwise, "
+            "try again later, or on an offline hub, import a new export of these packages."
+        )
+    return (
+        f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases were "
+        "not checked because the upstream is unavailable."
+    )
+
+
+def as_text(report: Report) -> str:
+    """The report for a terminal or a CI log."""
+    found, count = report.found, len(report.releases)
+    skipped = sum(bool(each.not_checked) for each in report.releases)
+    lines = [incomplete_message(report)] if report.incomplete else []
+    if found:
+        lines.append(f"{len(found)} of {count} releases in {report.file} have findings")
+    elif skipped:
+        lines.append(f"{count - skipped} of {count} releases in {report.file} checked, no findings")
+    else:
+        lines.append(f"{count} releases in {report.file}, nothing found")
+    for each in found:
+        lines += ["", f"{each.worst}: {name(each)}"]
+        for one in each.findings:
+            lines.append(f"  {describe(one)}")
+            lines += [f"  aliases: {', '.join(one.aliases)}"] if one.aliases else []
+            lines += [f"  {one.url}"] if one.url else []
+        lines.append(f"  -> {remedy(each)}")
+    sections = {
+        "accepted": [
+            f"{name(each)}: {one.id} ({one.severity}) until {row.expires_on}: {row.reason}"
+            for each in report.releases
+            for one, row in each.accepted
+        ],
+        "not checked": list(report.not_checked()),
+        "checked against cached data, because the upstream is unavailable": [
+            name(each) for each in report.releases if each.stale
+        ],
+    }
+    for title, entries in sections.items():
+        lines += ["", f"{title}:", *(f"  {entry}" for entry in entries)] if entries else []
+    return "\n".join(map(for_terminal, lines)) + "\n"

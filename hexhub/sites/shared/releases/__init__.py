@@ -1,0 +1,1 @@
+"""Controls how releases are published and retained."""

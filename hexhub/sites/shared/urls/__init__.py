@@ -1,0 +1,1 @@
+"""Builds and rewrites the URLs of packages and documentation."""

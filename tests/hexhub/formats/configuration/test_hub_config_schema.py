@@ -1,0 +1,81 @@
+"""The schema of files of the set-up: it is that of the types, and lets pass what they read."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any, get_args
+
+import jsonschema
+import pytest
+import yaml
+
+from hexhub.domain.accounts import memberships
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.lifecycle import retention
+from hexhub.domain.operations import notices
+from hexhub.domain.trusted_publishing import ci_claims
+from hexhub.domain.webhooks import webhooks
+from hexhub.errors import Malformed
+from hexhub.formats.configuration import hub_config_file, hub_config_schema
+from tests.hexhub.cli.test_hub_config import WHOLE
+from tests.hexhub.hubs import TestHub
+
+ROOT = Path(__file__).resolve().parents[4]
+FILE = ROOT / "docs/hub.schema.json"
+
+
+def fits(text: str) -> bool:
+    """Whether an editor finds nothing wrong; YAML 1.2, which they speak, knows `yes` as a text."""
+    value = yaml.load(text, Loader=yaml.BaseLoader) if "yes" in text else yaml.safe_load(text)
+    return bool(
+        jsonschema.Draft202012Validator(json.loads(hub_config_schema.text())).is_valid(value)
+    )
+
+
+async def test_the_hub_and_the_repository_have_the_same(hub: TestHub) -> None:
+    served = await hub.nobody.get("/api/schema/hub.json")
+    made = ".venv/bin/python -c \"from hexhub.formats.configuration import hub_config_schema; print(hub_config_schema.text(), end='')\""
+    assert served.body.decode() == FILE.read_text("utf-8"), f"run {made} > {FILE.relative_to(ROOT)}"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        WHOLE.replace("'yes': write", "tomas: write"),
+        "organizations: {acme: }",
+        "quota: {bytes: 10G, packages: 5}",
+        "rules: deny oak",
+        "hooks: {a: {url: 'https://x.example', active: yes}}",
+    ],
+)
+def test_what_is_read_fits(text: str) -> None:
+    hub_config_file.read(text)
+    assert fits(text)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "rulez: []",
+        "quota: {bytes: much}",
+        "hooks: {a: {url: {value: secret}}}",
+        "issuers: {x: {url: 'https://x.example'}}",
+    ],
+)
+def test_what_is_refused_does_not_fit(text: str) -> None:
+    with pytest.raises(Malformed):
+        hub_config_file.read(text)
+    assert not fits(text)
+
+
+def test_the_words_that_editors_offer_are_those_that_count() -> None:
+    def words(type_: Any) -> tuple[str, ...]:
+        return tuple(get_args(type_)[1].extra_json_schema["enum"])
+
+    assert words(hub_config_file.Role) == memberships.ROLES
+    assert words(hub_config_file.HookFormat) == webhooks.FORMATS
+    assert words(hub_config_file.Releases) == retention.ONLY
+    assert words(hub_config_file.SecretScan) == publishing_rules.SECRET_SCANS
+    assert words(hub_config_file.IssuerKind) == ci_claims.KINDS
+    assert set(words(hub_config_file.Level)) == set(notices.LEVELS)
