@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from hexhub import __version__
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework import node
 from hexhub.cli.framework.commands import EXIT_CODES, SECTIONS, Commands
@@ -92,16 +93,16 @@ def main() -> None:
         if code := hexhub.main(standalone_mode=False):
             sys.exit(code)
     except click.exceptions.Abort:
-        _fail(_interrupted(), 130)
+        _fail(_interrupted(), ExitCode.INTERRUPTED)
     except click.ClickException as error:
         error.show()
         sys.exit(error.exit_code)
     except node.Failed as error:
         _fail(str(error), error.exit_code)
     except CannotStart as error:
-        _fail(str(error), 1)
+        _fail(str(error), ExitCode.FAILURE)
     except KeyboardInterrupt:
-        _fail(_interrupted(), 130)
+        _fail(_interrupted(), ExitCode.INTERRUPTED)
 
 
 def _interrupted() -> str:
@@ -109,6 +110,6 @@ def _interrupted() -> str:
     return f"interrupted after {reached}; run it again to resume" if reached else "interrupted"
 
 
-def _fail(text: str, code: int) -> None:
+def _fail(text: str, code: ExitCode) -> None:
     print(f"hexhub: {text}", file=sys.stderr)
     sys.exit(code)

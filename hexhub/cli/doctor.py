@@ -10,6 +10,7 @@ from string import Template
 import click
 
 from hexhub import snippets
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics import (
     checks_cluster,
     checks_local,
@@ -32,7 +33,6 @@ from hexhub.cli.packages.package import SERVE_AGAIN
 from hexhub.schema import PUBLIC
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
-NOT_FOUND = 3
 PROBE_TIMEOUT_S = 4.0
 MACHINE_CHECKS = (
     "settings, disk, file limit, sandbox, key files, certificate, DNS, bucket, SMTP, upstream"
@@ -103,7 +103,9 @@ def _check_hub(options: Options, skipped: set[str]) -> Iterator[Finding]:
         except Failed as error:
             skipped.add(about)
             # A local node lacks the newer routes until it is restarted after an upgrade.
-            if options.is_remote or (error.exit_code != NOT_FOUND and _is_reachable(options)):
+            if options.is_remote or (
+                error.exit_code != ExitCode.NOT_FOUND and _is_reachable(options)
+            ):
                 yield Finding(about, "bad", f"not checked: {error}")
 
 
@@ -148,7 +150,7 @@ def check_public_packages(options: Options) -> Iterator[Finding]:
     try:
         rows = options.request("GET", "/packages/review")
     except Failed as error:
-        if error.exit_code != NOT_FOUND:
+        if error.exit_code != ExitCode.NOT_FOUND:
             raise
         yield Finding("packages", "note", "not checked: the node runs a release before 0.5.0")
         return
@@ -186,7 +188,7 @@ def check_withheld_names(options: Options) -> Iterator[Finding]:
     try:
         names = [row["name"] for row in options.request("GET", "/names/withheld")]
     except Failed as error:
-        if error.exit_code != NOT_FOUND:
+        if error.exit_code != ExitCode.NOT_FOUND:
             raise
         yield Finding("names", "note", "not checked: the node runs a release before 0.5.0")
         return
@@ -213,7 +215,7 @@ def check_rejected_files(options: Options) -> Iterator[Finding]:
     try:
         rows = options.request("GET", "/mirror/rejected")
     except Failed as error:
-        if error.exit_code != NOT_FOUND:
+        if error.exit_code != ExitCode.NOT_FOUND:
             raise
         yield Finding("mirror", "note", "not checked: the node runs a release before 0.5.0")
         return
@@ -272,7 +274,7 @@ def doctor(context: click.Context, as_json: bool) -> None:
     }
     show(value, as_json, "\n".join(lines))
     if any(each.level == "bad" for each in found):
-        raise Failed("some checks failed", 1)
+        raise Failed("some checks failed", ExitCode.FAILURE)
 
 
 def _check_name(finding: Finding) -> str:
@@ -300,7 +302,7 @@ def client(options: Options, url: str | None) -> None:
     public_url, has_mirror = _client_settings(options)
     given = (url or public_url).rstrip("/")
     if "'" in given:
-        raise Failed("the URL must not contain a quote", 2)
+        raise Failed("the URL must not contain a quote", ExitCode.USAGE)
     mirrors = "yes" if has_mirror else "no"
     add = snippets.render("mix-repository", snippets.Target("$URL", "ORG", "$FINGERPRINT"))
     filled = Template(text).substitute(

@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from hexhub.cli.automation import hub_config
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.maintenance import backup, cluster, compact, storage, tables
@@ -70,13 +71,19 @@ def attach(options: Options, id: str, exit_code: bool, as_json: bool) -> None:
         arguments = ended["response"]["arguments"]
         _show_result(ended["kind"], response.json(), arguments, as_json)
         if exit_code and "plan" in arguments and response.json():
-            raise SystemExit(11)
+            raise SystemExit(ExitCode.PLAN_HAS_CHANGES)
     elif ended["state"] != "done":
-        raise Failed(f"{ended['state']}: {ended['result']}", 1 if ended["state"] == "failed" else 6)
+        raise Failed(
+            f"{ended['state']}: {ended['result']}",
+            ExitCode.FAILURE if ended["state"] == "failed" else ExitCode.UNAVAILABLE,
+        )
     else:
         show(ended, as_json, ended["result"])
         if ended["failed"]:
-            raise Failed(f"the job failed for {ended['failed']} items: see /admin/jobs/{id}", 10)
+            raise Failed(
+                f"the job failed for {ended['failed']} items: see /admin/jobs/{id}",
+                ExitCode.PARTIAL,
+            )
 
 
 def _printers(
@@ -111,7 +118,10 @@ def _printers(
 def _show_result(command: str, value: Any, arguments: dict[str, Any], as_json: bool) -> None:
     printers = _printers(value, arguments, as_json)
     if command not in printers:  # such as one page of a slow list
-        raise Failed(f"this job has finished, but was only one step of {command}: run it again", 6)
+        raise Failed(
+            f"this job has finished, but was only one step of {command}: run it again",
+            ExitCode.UNAVAILABLE,
+        )
     printers[command]()
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -70,7 +71,7 @@ def client_create(
 def client_remove(options: Options, client_id: str, as_json: bool, consent: Consent) -> None:
     """Remove an OAuth client and revoke its sessions."""
     if not any(row["client_id"] == client_id.lower() for row in options.request("GET", "/clients")):
-        raise Failed(f"there is no client {client_id}", 3)
+        raise Failed(f"there is no client {client_id}", ExitCode.NOT_FOUND)
     if not consent.confirm(f"the client {client_id} with its sessions", as_json):
         return
     value = options.request("POST", f"/clients/{quote_segment(client_id)}/remove")

@@ -6,6 +6,7 @@ import re
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -180,7 +181,7 @@ def key_revoke(
     """Revoke a key."""
     owner = _owner(user_name, org)
     if not any(row["name"] == name for row in options.request("GET", "/keys", query=owner)):
-        raise Failed(f"{user_name or org} has no key {name}", 3)
+        raise Failed(f"{user_name or org} has no key {name}", ExitCode.NOT_FOUND)
     if not consent.confirm(f"the key {name} of {user_name or org}", as_json):
         return
     value = options.request("DELETE", f"/keys/{quote_segment(name)}", query=owner)

@@ -9,6 +9,7 @@ from typing import Any
 import click
 import msgspec
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.transport import Request
 from hexhub.cli.common.urls import normalize_url
 from hexhub.cli.framework.node import Failed, Options, as_json, show
@@ -82,7 +83,7 @@ def logout(options: Options, url: str | None, force: bool, as_json: bool) -> Non
     with file.lock():
         stored = file.read()
         if stored is None:
-            raise Failed(f"not logged in to {url}", 3)
+            raise Failed(f"not logged in to {url}", ExitCode.NOT_FOUND)
         try:
             with closing(_create_client(options, url).connection) as connection:
                 oauth.revoke(connection, stored)
@@ -96,7 +97,9 @@ def logout(options: Options, url: str | None, force: bool, as_json: bool) -> Non
     show({"hub": url, "revoked": failure is None}, as_json, text)
     _warn_about_key()
     if failure:
-        raise Failed(f"{failure}\nRevoke the session at {url}/dashboard/sessions.", 10)
+        raise Failed(
+            f"{failure}\nRevoke the session at {url}/dashboard/sessions.", ExitCode.PARTIAL
+        )
 
 
 @click.command()
@@ -171,9 +174,9 @@ def _revoke_unused(client: HubClient, unused: credentials.Login) -> None:
 def _only_stored_url() -> str:
     urls = credentials.stored_urls()
     if not urls:
-        raise Failed("not logged in to any hub", 3)
+        raise Failed("not logged in to any hub", ExitCode.NOT_FOUND)
     if len(urls) > 1:
-        raise Failed(f"specify one of these hubs: {', '.join(urls)}", 2)
+        raise Failed(f"specify one of these hubs: {', '.join(urls)}", ExitCode.USAGE)
     return urls[0]
 
 

@@ -10,6 +10,7 @@ from typing import Any
 import click
 import msgspec
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.packages.package import withheld_warning
 from hexhub.config import hub_config_files
@@ -68,13 +69,14 @@ def apply(
         read = [file for each in files for file in hub_config_files.read(each)]
     except Malformed as error:
         raise Failed(
-            str(error), 5 if isinstance(error, hub_config_file.InvalidRule) else 2
+            str(error),
+            ExitCode.INVALID if isinstance(error, hub_config_file.InvalidRule) else ExitCode.USAGE,
         ) from None
     body = {"files": msgspec.to_builtins(read), "plan": plan, "prune": prune}
     changes = options.request("PUT", "/setup", body=body, timeout_s=APPLY_TIMEOUT_S)
     show_changes(changes, as_json)
     if plan and exit_code and changes:
-        raise SystemExit(11)
+        raise SystemExit(ExitCode.PLAN_HAS_CHANGES)
 
 
 def show_changes(changes: list[dict[str, Any]], as_json: bool) -> None:

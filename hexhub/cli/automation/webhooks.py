@@ -7,6 +7,7 @@ import time
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
@@ -203,7 +204,7 @@ def remove(options: Options, id: str, org: str, as_json: bool, consent: Consent)
     found = next((row for row in there if row["id"] == id), None)
     if found is None:
         where = org or "the hub (use --org for an organization's webhook)"
-        raise Failed(f"there is no webhook {id} of {where}", 3)
+        raise Failed(f"there is no webhook {id} of {where}", ExitCode.NOT_FOUND)
     if not consent.confirm(f"the webhook to {found['address']}", as_json):
         return
     value = options.request("DELETE", f"/hooks/{quote_segment(id)}", query=_organization_query(org))

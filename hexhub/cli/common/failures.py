@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.formats.text.control_characters import for_terminal
 
 UPGRADE_ADVICE = "upgrade the hub to 0.4.0 or later"
@@ -13,28 +14,28 @@ UPGRADE_ADVICE = "upgrade the hub to 0.4.0 or later"
 class Failed(Exception):
     """A command failure, with a message for the operator and an exit code."""
 
-    def __init__(self, text: str, exit_code: int = 1) -> None:
+    def __init__(self, text: str, exit_code: ExitCode = ExitCode.FAILURE) -> None:
         super().__init__(for_terminal(text, lines=True))
         self.exit_code = exit_code
 
     @property
     def aborts_batch(self) -> bool:
         """Whether the remaining items of a bulk command would fail for the same reason."""
-        return self.exit_code == 6 or isinstance(self, AccessDenied)
+        return self.exit_code == ExitCode.UNAVAILABLE or isinstance(self, AccessDenied)
 
 
 class AccessDenied(Failed):
     """The hub refuses the caller, regardless of the request's content."""
 
     def __init__(self, text: str) -> None:
-        super().__init__(text, 4)
+        super().__init__(text, ExitCode.PERMISSION_DENIED)
 
 
 class ConnectionFailed(Failed):
     """No complete response arrived. The request may have been executed nevertheless."""
 
     def __init__(self, text: str) -> None:
-        super().__init__(text, 6)
+        super().__init__(text, ExitCode.UNAVAILABLE)
 
 
 class NotConnected(ConnectionFailed):
@@ -43,7 +44,7 @@ class NotConnected(ConnectionFailed):
 
 def is_unknown_route(error: Failed) -> bool:
     """Whether a route is missing, on a hub before 0.4.0. The newer routes explain their 404s."""
-    return error.exit_code == 3 and str(error) == "not found"
+    return error.exit_code == ExitCode.NOT_FOUND and str(error) == "not found"
 
 
 @contextmanager
@@ -54,4 +55,6 @@ def explain_unknown_route() -> Iterator[None]:
     except Failed as error:
         if not is_unknown_route(error):
             raise
-        raise Failed(f"this node's version lacks this feature: {UPGRADE_ADVICE}", 3) from None
+        raise Failed(
+            f"this node's version lacks this feature: {UPGRADE_ADVICE}", ExitCode.NOT_FOUND
+        ) from None

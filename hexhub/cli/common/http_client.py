@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from hexhub import __version__
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.urls import is_loopback
 from hexhub.formats.network import retry_after
@@ -36,7 +37,9 @@ def tls_context(ca_file: Path | str | None) -> SSLContext:
     try:
         return trust_store.client_context(ca_file)
     except OSError as error:
-        raise Failed(f"cannot load the CA file {ca_file}: {error.strerror or error}", 2) from None
+        raise Failed(
+            f"cannot load the CA file {ca_file}: {error.strerror or error}", ExitCode.USAGE
+        ) from None
 
 
 def select_proxy(url: str) -> str | None:

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 from hexhub.config import (
     DEFAULT,
@@ -189,9 +190,12 @@ class LocalNode:
         names = ", ".join(map(str, [self, *self.rivals]))
         if self.running is not None:
             return Failed(
-                f"several nodes are running: set NODE_NAME or DATA_DIR to one of {names}", 2
+                f"several nodes are running: set NODE_NAME or DATA_DIR to one of {names}",
+                ExitCode.USAGE,
             )
-        return Failed(f"this machine has several nodes: select one with --data-dir: {names}", 2)
+        return Failed(
+            f"this machine has several nodes: select one with --data-dir: {names}", ExitCode.USAGE
+        )
 
     def confirm_target(self, *, always: bool = False) -> None:
         """Name the node before a change. Raises Failed if the command matches several nodes.
@@ -213,11 +217,13 @@ class LocalNode:
         self.confirm_target(always=True)
         if not _is_same(self.config.data_dir, self.data_dir):
             names = f"{self}, {self.config.data_dir}"
-            raise Failed(f"select the node with --data-dir: one of {names}", 2)
+            raise Failed(f"select the node with --data-dir: one of {names}", ExitCode.USAGE)
         if self.service is None:
             return
         if self.service.problem and not self.explicit:
-            raise Failed(f"{self.service.problem}: run this command with sudo", 4)
+            raise Failed(
+                f"{self.service.problem}: run this command with sudo", ExitCode.PERMISSION_DENIED
+            )
         conflicts = [
             name
             for name in self._overridden
@@ -228,7 +234,7 @@ class LocalNode:
             raise Failed(
                 f"this shell and the service set {_variable_names(conflicts)} differently: "
                 f"unset the shell's value, or change the service's in {service_paths.SETTINGS}",
-                2,
+                ExitCode.USAGE,
             )
 
     def _uses_default(self, name: str) -> bool:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, BinaryIO, TypeVar
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.common.transport import CHUNK_SIZE
@@ -32,7 +33,7 @@ class Upload:
         remaining = self.size
         while remaining:
             if not (chunk := self.file.read(min(remaining, CHUNK_SIZE))):
-                raise Failed("the file was truncated during the upload", 7)
+                raise Failed("the file was truncated during the upload", ExitCode.CORRUPT)
             remaining -= len(chunk)
             yield chunk
 

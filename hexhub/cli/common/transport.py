@@ -14,13 +14,24 @@ from urllib.parse import urlencode
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed, Failed
 from hexhub.formats.text.control_characters import for_terminal
 from hexhub.local import control_socket
 
 TIMEOUT_S = 30.0
 CHUNK_SIZE = 1 << 20
-EXIT_CODES = {401: 4, 403: 4, 404: 3, 409: 5, 422: 5, 428: 2, 429: 6, 503: 6, 504: 6}
+EXIT_CODES = {
+    401: ExitCode.PERMISSION_DENIED,
+    403: ExitCode.PERMISSION_DENIED,
+    404: ExitCode.NOT_FOUND,
+    409: ExitCode.INVALID,
+    422: ExitCode.INVALID,
+    428: ExitCode.USAGE,
+    429: ExitCode.UNAVAILABLE,
+    503: ExitCode.UNAVAILABLE,
+    504: ExitCode.UNAVAILABLE,
+}
 FIELD_LABELS = {
     "emails.email": "email",
     "expires_s": "expires",
@@ -90,7 +101,9 @@ class Response:
 
     def failure(self) -> Failed:
         """Convert an error response to an exception."""
-        return Failed(error_message(self.json(), self.status), EXIT_CODES.get(self.status, 1))
+        return Failed(
+            error_message(self.json(), self.status), EXIT_CODES.get(self.status, ExitCode.FAILURE)
+        )
 
 
 class Transport(Protocol):

@@ -6,6 +6,7 @@ import ipaddress
 import re
 from urllib.parse import quote, urlsplit
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 
 DEFAULT_PORTS = {"http": 80, "https": 443}
@@ -16,7 +17,8 @@ def normalize_url(text: str) -> str:
     """Return the base URL of a hub. The scheme defaults to HTTPS. Raises Failed."""
     # The text is not repeated in the error, because it may contain a password.
     invalid = Failed(
-        "invalid hub URL: use https://HOST[:PORT][/PATH], without credentials or a query", 2
+        "invalid hub URL: use https://HOST[:PORT][/PATH], without credentials or a query",
+        ExitCode.USAGE,
     )
     text = text.strip()
     try:
@@ -50,5 +52,5 @@ def require_encryption(url: str, *, allow_http: bool) -> None:
         raise Failed(
             f"refusing to send credentials to {url} without encryption: "
             "use https://, or --hub-allow-http on a trusted network",
-            2,
+            ExitCode.USAGE,
         )

@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.transport import Request
 from hexhub.cli.framework.node import Failed, Options
 
@@ -21,7 +22,7 @@ def read_state(options: Options, *, objects: bool = False) -> dict[str, Any]:
     if not isinstance(value, dict) or "members" not in value:
         if options.is_remote and response.status >= 400:
             raise response.failure()
-        raise Failed("the node did not report its state", 6)
+        raise Failed("the node did not report its state", ExitCode.UNAVAILABLE)
     return value
 
 
@@ -42,7 +43,7 @@ def read_any_state(options: Options, *, objects: bool = False) -> dict[str, Any]
     try:
         return read_state(options, objects=objects)
     except Failed as error:
-        if not options.is_remote or error.exit_code != 6:
+        if not options.is_remote or error.exit_code != ExitCode.UNAVAILABLE:
             raise
         value = None
         request = Request("GET", "/api/cluster/status")

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.transport import Request
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 
@@ -40,7 +41,9 @@ def request_health(options: Options, path: str) -> tuple[int, bytes]:
         response = connection.getresponse()
         return response.status, response.read()
     except (OSError, http.client.HTTPException) as error:
-        raise Failed(f"cannot reach a node on {host}, port {port}: {error}", 6) from None
+        raise Failed(
+            f"cannot reach a node on {host}, port {port}: {error}", ExitCode.UNAVAILABLE
+        ) from None
     finally:
         connection.close()
 
@@ -52,7 +55,7 @@ def wait_for_health(options: Options, path: str, seconds: float) -> tuple[int, b
         try:
             status, body = request_health(options, path)
         except Failed as error:
-            if error.exit_code != 6:
+            if error.exit_code != ExitCode.UNAVAILABLE:
                 raise
         else:
             if status == 200:
@@ -87,7 +90,7 @@ def health(options: Options, part: str, wait: int, as_json: bool) -> None:
         value = {}
     show(value, as_json, str(value.get("status", status)))
     if status != 200:
-        raise Failed(f"{PATHS[part]} returned {status}", 6)
+        raise Failed(f"{PATHS[part]} returned {status}", ExitCode.UNAVAILABLE)
 
 
 COMMANDS = (health,)

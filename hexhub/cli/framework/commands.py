@@ -11,6 +11,7 @@ from importlib import import_module
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.examples import examples_for
 from hexhub.cli.framework.targets import enforce_targets
 
@@ -145,17 +146,17 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
 """The grouping in `--help` and docs/cli.md. It repeats the summaries, so `--help` imports no command."""
 
 EXIT_CODES = {
-    0: "success",
-    1: "failure",
-    2: "usage error",
-    3: "not found",
-    4: "permission denied",
-    5: "invalid, blocked by a rule, or already exists",
-    6: "node unreachable, no quorum, or check incomplete",
-    7: "corrupt or modified data",
-    10: "partial success; the output lists what remains",
-    11: "the plan has changes (`apply --plan --exit-code`)",
-    130: "interrupted",
+    ExitCode.SUCCESS: "success",
+    ExitCode.FAILURE: "failure",
+    ExitCode.USAGE: "usage error",
+    ExitCode.NOT_FOUND: "not found",
+    ExitCode.PERMISSION_DENIED: "permission denied",
+    ExitCode.INVALID: "invalid, blocked by a rule, or already exists",
+    ExitCode.UNAVAILABLE: "node unreachable, no quorum, or check incomplete",
+    ExitCode.CORRUPT: "corrupt or modified data",
+    ExitCode.PARTIAL: "partial success; the output lists what remains",
+    ExitCode.PLAN_HAS_CHANGES: "the plan has changes (`apply --plan --exit-code`)",
+    ExitCode.INTERRUPTED: "interrupted",
 }
 
 

@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 from typing import BinaryIO
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed
 from hexhub.errors import Malformed
 from hexhub.formats.text import text_file
@@ -16,7 +17,7 @@ def read_text(file: Path) -> str:
     try:
         return text_file.decode(file.read_bytes())
     except (Malformed, OSError) as error:
-        raise Failed(f"{file}: {error}", 2) from None
+        raise Failed(f"{file}: {error}", ExitCode.USAGE) from None
 
 
 def read_json_object(file: BinaryIO) -> dict[str, object]:
@@ -24,7 +25,7 @@ def read_json_object(file: BinaryIO) -> dict[str, object]:
     try:
         found = json.loads(text_file.decode(file.read()))
     except (Malformed, ValueError, RecursionError) as error:
-        raise Failed(f"{file.name} is not valid JSON: {error}", 5) from None
+        raise Failed(f"{file.name} is not valid JSON: {error}", ExitCode.INVALID) from None
     if not isinstance(found, dict):
-        raise Failed(f"{file.name} must contain a JSON object", 5)
+        raise Failed(f"{file.name} must contain a JSON object", ExitCode.INVALID)
     return found

@@ -15,6 +15,7 @@ from urllib.parse import quote
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed as Failed
 from hexhub.cli.common.local_node import LocalNode, Shell, any_node_exists, select_node
 from hexhub.cli.common.transfers import Upload
@@ -72,7 +73,7 @@ class Options:
     def hub_url(self) -> str:
         """The normalized URL of the selected hub. Raises Failed if there is none."""
         if not self.is_remote:
-            raise Failed("no hub specified: use --hub URL or set HEXHUB_HUB", 2)
+            raise Failed("no hub specified: use --hub URL or set HEXHUB_HUB", ExitCode.USAGE)
         return normalize_url(self._selected_hub)
 
     @property
@@ -120,14 +121,18 @@ class Options:
         """Raise Failed if a hub is selected. `reason` states what needs the local node."""
         if self.is_remote:
             selector = "HEXHUB_HUB" if self.hub is None else "--hub"
-            raise Failed(f"{reason}: run it on the node's machine, without {selector}", 2)
+            raise Failed(
+                f"{reason}: run it on the node's machine, without {selector}", ExitCode.USAGE
+            )
 
     @property
     def shell(self) -> Shell:
         """This command's own settings. Raises Failed if a hub is selected."""
         self.require_local("this command reads the node's settings")
         if self.node is not None:
-            raise Failed("--node requires --hub: select a local node with --data-dir", 2)
+            raise Failed(
+                "--node requires --hub: select a local node with --data-dir", ExitCode.USAGE
+            )
         flags = ({"data_dir": self.data_dir} if self.data_dir else {}) | self.flags
         return Shell(flags, self.config_file)
 
@@ -208,7 +213,10 @@ class Options:
             # Only the query is used. Credentials thus stay with the selected URL, which may differ
             # from the public URL in the link, as with a forwarded port.
             path, query = f"{path.partition('?')[0]}?{link[1].partition('?')[2]}", None
-        raise Failed("the hub returned the same page twice: check any proxy in front of it", 6)
+        raise Failed(
+            "the hub returned the same page twice: check any proxy in front of it",
+            ExitCode.UNAVAILABLE,
+        )
 
     def upload(self, path: str, query: Mapping[str, str], content: bytes | Upload) -> Any:
         """POST a file and return the decoded JSON. Raises Failed."""

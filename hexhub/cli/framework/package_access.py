@@ -9,6 +9,7 @@ import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.urls import normalize_url, require_encryption
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.cli.remote.hub_client import environment_key
@@ -32,7 +33,9 @@ def select_access(options: Options, hub: str | None, *, hex_url: bool) -> Packag
         # This may be another server, such as hex.pm, which must not receive HEXHUB_API_KEY.
         return PackageAccess(_base_url(url), key, ca_file)
     if not url and hex_url and not options.is_remote:
-        raise Failed("no hub specified: use --hub URL, or set HEXHUB_HUB or HEX_API_URL", 2)
+        raise Failed(
+            "no hub specified: use --hub URL, or set HEXHUB_HUB or HEX_API_URL", ExitCode.USAGE
+        )
     url = _base_url(url) if url else options.hub_url
     if not key and (key := environment_key()):
         require_encryption(normalize_url(url), allow_http=options.hub_allow_http)

@@ -11,6 +11,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed, Options
 
 _DATA = "needs the node's data directory"
@@ -103,5 +104,5 @@ class _CheckedCallback:
             raise Failed(
                 "--data-dir and --config select a local node, but --hub or HEXHUB_HUB selects "
                 f"{options.hub_url}: omit them, or use --hub= for the local node",
-                2,
+                ExitCode.USAGE,
             )

@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.imports.importing import dry_run, import_, repository_option, user_option
-from hexhub.cli.imports.report import UNVERIFIED, Report
+from hexhub.cli.imports.report import Report
 from hexhub.errors import Malformed
 
 if TYPE_CHECKING:
@@ -90,7 +91,7 @@ def hub(
     from hexhub.cli.imports.pipeline import INTERRUPTED, NO_TARGET, Pipeline
     from hexhub.cli.imports.source import SourceUnavailable
     from hexhub.cli.imports.source_client import connect_source
-    from hexhub.cli.imports.target import NOT_FOUND, Target
+    from hexhub.cli.imports.target import Target
 
     place = _source_location(url, api_url, organization, _key(key_file))
     pem = None if pem_file is None else input_files.read_text(pem_file).encode()
@@ -111,11 +112,11 @@ def hub(
     try:
         asyncio.run(run())
     except Malformed as error:
-        raise Failed(f"{place.registry_url}: {error}", UNVERIFIED) from None
+        raise Failed(f"{place.registry_url}: {error}", ExitCode.CORRUPT) from None
     except SourceUnavailable as error:
-        raise Failed(str(error), 1) from None
+        raise Failed(str(error), ExitCode.FAILURE) from None
     if NO_TARGET in report.skipped:
-        raise Failed(with_hub(report.skipped[NO_TARGET]), NOT_FOUND)
+        raise Failed(with_hub(report.skipped[NO_TARGET]), ExitCode.NOT_FOUND)
     if (owners and journal.owners) or (docs and journal.docs):
         report.warnings["resumed"] = (
             "some owners and docs were read by the interrupted run: "
@@ -132,7 +133,7 @@ def _key(file: Path | None) -> str | None:
     text = sys.stdin.readline() if str(file) == "-" else input_files.read_text(file)
     text = text.strip()
     if not text or not text.isascii() or not text.isprintable():
-        raise Failed("the key must be one line of printable characters", 2)
+        raise Failed("the key must be one line of printable characters", ExitCode.USAGE)
     return text
 
 
@@ -145,5 +146,5 @@ def _source_location(
         registry_url = validate_url(url, key=key is not None)
         api = validate_url(api_url or f"{registry_url.removesuffix('/repo')}/api", key=bool(key))
     except ValueError as error:
-        raise Failed(f"the URL {error}", 2) from None
+        raise Failed(f"the URL {error}", ExitCode.USAGE) from None
     return SourceLocation(registry_url, api, organization, organization, key)

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json
-from hexhub.cli.imports.report import UNVERIFIED, Report
+from hexhub.cli.imports.report import Report
 
 
 @click.group("import", cls=CommandGroup)
@@ -81,7 +82,7 @@ def phoenix(
                 source.warn_about_private_packages(report)
             asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
     except READ_ERRORS as error:
-        raise Failed(f"{file} cannot be read: {error}", UNVERIFIED) from None
+        raise Failed(f"{file} cannot be read: {error}", ExitCode.CORRUPT) from None
     report.finish(as_json=as_json, dry_run=dry_run)
 
 

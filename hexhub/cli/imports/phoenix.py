@@ -9,9 +9,10 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import source
-from hexhub.cli.imports.report import UNVERIFIED, Report
+from hexhub.cli.imports.report import Report
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease, Unverifiable
 from hexhub.schema import PUBLIC
 
@@ -28,10 +29,10 @@ class PhoenixBackup:
         self._members = {info.name.removeprefix("./"): info for info in archive if info.isreg()}
         if "header.json" in self._members:
             text = "this is a backup of HexHub itself: use `hexhub backup restore`"
-            raise Failed(text, UNVERIFIED)
+            raise Failed(text, ExitCode.CORRUPT)
         if "manifest.json" not in self._members:
             text = "this is not a backup of the Phoenix HexHub: it has no manifest.json"
-            raise Failed(text, UNVERIFIED)
+            raise Failed(text, ExitCode.CORRUPT)
         for table in TABLES:
             if table not in self._members:
                 report.unverified[table] = "is missing from the backup: create the backup again"
@@ -112,7 +113,7 @@ class PhoenixBackup:
     def _read(self, member: str) -> bytes:
         info = self._members[member]
         if info.size > FILE_SIZE_MAX:
-            raise Failed(f"{info.name} in the backup is too big", UNVERIFIED)
+            raise Failed(f"{info.name} in the backup is too big", ExitCode.CORRUPT)
         file = self._archive.extractfile(info)
         return file.read() if file else b""
 
@@ -122,9 +123,9 @@ class PhoenixBackup:
         try:
             rows = json.loads(self._read(table))
         except (ValueError, RecursionError):
-            raise Failed(f"{table} in the backup is not JSON", UNVERIFIED) from None
+            raise Failed(f"{table} in the backup is not JSON", ExitCode.CORRUPT) from None
         if not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
-            raise Failed(f"{table} in the backup is not a list of objects", UNVERIFIED)
+            raise Failed(f"{table} in the backup is not a list of objects", ExitCode.CORRUPT)
         return rows
 
 

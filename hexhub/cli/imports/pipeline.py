@@ -11,6 +11,7 @@ from collections.abc import Awaitable
 from dataclasses import replace
 from typing import Any
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import comparison
@@ -27,7 +28,7 @@ from hexhub.cli.imports.source import (
     SourceUnavailable,
     Unverifiable,
 )
-from hexhub.cli.imports.target import NOT_FOUND, HubPackage, Target
+from hexhub.cli.imports.target import HubPackage, Target
 from hexhub.domain.publishing.releases import MESSAGE_LENGTH_MAX, MESSAGE_LENGTH_MIN, REASONS
 from hexhub.errors import Malformed
 from hexhub.formats.packages.version import Version
@@ -71,7 +72,7 @@ class Pipeline:
         try:
             self._roles = await self._target.roles()
         except Failed as error:
-            if error.exit_code != NOT_FOUND:
+            if error.exit_code != ExitCode.NOT_FOUND:
                 raise
             self._report.skipped[NO_TARGET] = (
                 f"there is no organization {self._target.repository}: "

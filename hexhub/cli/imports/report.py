@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, show
 
-PARTIAL = 10
-UNVERIFIED = 7
 STATES = {"there": "already on the hub", "left out": "not imported, because they are inactive"}
 
 
@@ -45,7 +44,7 @@ class Report:
         }
         show(value, as_json, "\n".join(lines) or "nothing found")
         if summary:
-            raise Failed(f"the import is incomplete: {summary}", PARTIAL)
+            raise Failed(f"the import is incomplete: {summary}", ExitCode.PARTIAL)
 
 
 def _format_count(key: str, count: int) -> str:

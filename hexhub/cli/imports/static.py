@@ -8,9 +8,10 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import registry_index, source
-from hexhub.cli.imports.report import UNVERIFIED, Report
+from hexhub.cli.imports.report import Report
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import signing_key
@@ -23,7 +24,7 @@ REGISTRY_FILES = ("packages", "names", "versions", "public_key")
 def open_static(folder: Path, report: Report) -> source.Source:
     """Return the source for a directory. Raises Failed."""
     if not (folder / "tarballs").is_dir():
-        raise Failed(f"{folder} has no tarballs/: it is not a static registry", 2)
+        raise Failed(f"{folder} has no tarballs/: it is not a static registry", ExitCode.USAGE)
     if any((folder / name).exists() for name in REGISTRY_FILES):
         return StaticRegistry(folder, report)
     report.warnings["registry"] = (
@@ -133,7 +134,7 @@ class StaticRegistry(_Directory):
             if (pem := _read(path)) is not None:
                 return signing_key.load_public_key(pem)
         except Malformed as error:
-            raise Failed(f"{path}: {error}", UNVERIFIED) from None
+            raise Failed(f"{path}: {error}", ExitCode.CORRUPT) from None
         self._report.unverified["public_key"] = (
             "is missing, so no signature was verified: copy it into the directory"
         )

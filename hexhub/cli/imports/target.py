@@ -9,11 +9,11 @@ from typing import Any
 
 import msgspec
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed, Options, quote_segment
 from hexhub.cli.imports.old_hub import OldHubLog
 from hexhub.schema import PUBLIC, Quota
 
-NOT_FOUND = 3
 READ_TIMEOUT_S = 300.0
 """Reading a package verifies each of its stored files."""
 
@@ -103,7 +103,7 @@ class Target:
                 "GET", "/import/package", query=query, timeout_s=READ_TIMEOUT_S
             )
         except Failed as error:
-            if error.exit_code != NOT_FOUND:
+            if error.exit_code != ExitCode.NOT_FOUND:
                 raise
             rows = await self._request("GET", "/import/releases", query=query)
             async with self._reading_log:

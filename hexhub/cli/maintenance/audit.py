@@ -9,6 +9,7 @@ from typing import BinaryIO
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.common.transfers import replacing
 from hexhub.cli.framework.groups import CommandGroup
@@ -79,9 +80,11 @@ def verify(file: BinaryIO, as_json: bool) -> None:
             json.loads(line) for line in text_file.read_lines(file) if line.strip()
         )
     except (Malformed, ValueError, AttributeError) as error:
-        raise Failed(f"the hash chain is broken: {error}", 5) from None
+        raise Failed(f"the hash chain is broken: {error}", ExitCode.INVALID) from None
     if not count:
-        raise Failed("the export has no records, so nothing was verified: export it again", 5)
+        raise Failed(
+            "the export has no records, so nothing was verified: export it again", ExitCode.INVALID
+        )
     show(
         {"records": count, "intact": True, "holds": True},
         as_json,

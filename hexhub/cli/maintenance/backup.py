@@ -19,11 +19,11 @@ from hexhub.backup import (
     secret as backup_secret,
 )
 from hexhub.cli.common import progress, transfers
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import deleting, input_files
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.maintenance.backup_locations import (
-    CORRUPT,
     LocationType,
     Selection,
     execute,
@@ -32,7 +32,6 @@ from hexhub.cli.maintenance.backup_locations import (
 from hexhub.cli.maintenance.restore import Restore, warn_about_access
 from hexhub.formats.configuration.s3_url import S3Url
 
-PARTIAL = 10
 RUN_TIMEOUT_S = 7 * 86400.0
 path = click.Path(path_type=Path, dir_okay=False)
 passphrase_file = click.option(
@@ -71,7 +70,7 @@ def _passphrase(file: Path | None) -> str | None:
     if len(text) < backup_secret.PASSPHRASE_MIN:
         raise Failed(
             f"{file}: the passphrase must have at least {backup_secret.PASSPHRASE_MIN} characters",
-            2,
+            ExitCode.USAGE,
         )
     return text
 
@@ -107,18 +106,21 @@ def create(
     Exit code 10: objects were missing or damaged on the hub and are not in the backup.
     """
     if (passphrase_file is None) == (not without_secrets):
-        raise Failed("specify either --passphrase-file or --without-secrets", 2)
+        raise Failed("specify either --passphrase-file or --without-secrets", ExitCode.USAGE)
     if str(file) == "-":
-        raise Failed("a backup is verified as a file and cannot go to standard output: name one", 2)
+        raise Failed(
+            "a backup is verified as a file and cannot go to standard output: name one",
+            ExitCode.USAGE,
+        )
     if file.exists() and not force:
-        raise Failed(f"{file} already exists; use --force to replace it", 5)
+        raise Failed(f"{file} already exists; use --force to replace it", ExitCode.INVALID)
     body = {"passphrase": _passphrase(passphrase_file), "tables_only": tables_only}
     began = time.monotonic()
     try:
         with options.request_stream("/backup", body) as pieces:
             size, checked = _write_backup(file, pieces)
     except InvalidBackup as error:
-        raise Failed(f"backup failed: {error}", CORRUPT) from None
+        raise Failed(f"backup failed: {error}", ExitCode.CORRUPT) from None
     if without_secrets:
         click.echo(
             "hexhub: this backup has no secrets: restoring it requires the "
@@ -142,7 +144,9 @@ def create(
 
 def _require_complete(value: dict[str, Any]) -> None:
     if value["missing"]:
-        raise Failed(f"{len(value['missing'])} objects are missing from the backup", PARTIAL)
+        raise Failed(
+            f"{len(value['missing'])} objects are missing from the backup", ExitCode.PARTIAL
+        )
 
 
 def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
@@ -219,7 +223,9 @@ def list_backups(options: Options, location: Path | S3Url | None, as_json: bool)
     if location is None:
         value = options.request("GET", "/backups")
     elif options.hub:
-        raise Failed("a hub lists only its own HEXHUB_BACKUP_DIR: omit LOCATION or --hub", 2)
+        raise Failed(
+            "a hub lists only its own HEXHUB_BACKUP_DIR: omit LOCATION or --hub", ExitCode.USAGE
+        )
     else:
         entries = execute("listing", list_entries(options, location))
         value = {"location": str(location), "backups": [e.as_json() for e in reversed(entries)]}
@@ -256,7 +262,7 @@ def show_run(value: dict[str, Any], as_json: bool) -> None:
     """Print the result of `backup run`. Raises Failed if it has a warning."""
     show(value, as_json, f"{value['node']} created {value['name']} in {value['location']}.")
     if value["warning"]:
-        raise Failed(value["warning"], PARTIAL)
+        raise Failed(value["warning"], ExitCode.PARTIAL)
 
 
 @backup.command("claim")

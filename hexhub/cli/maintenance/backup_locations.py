@@ -18,6 +18,7 @@ from hexhub.backup.folder import BackupFolder
 from hexhub.backup.incremental.bucket import MANIFESTS, BackupBucket, BucketUnavailable, connect
 from hexhub.backup.incremental.download import BucketBackup
 from hexhub.backup.restore import Backup, FileBackup
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_local import now
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.errors import HubError, NotFound
@@ -26,7 +27,6 @@ from hexhub.formats.configuration.s3_url import S3Url
 from hexhub.storage import ownership
 
 T = TypeVar("T")
-CORRUPT = 7
 CLOCK_TOLERANCE = timedelta(hours=1)
 
 
@@ -66,7 +66,7 @@ class Selection:
             folder = BackupFolder(location)
             location /= await self._choose(folder, include_incomplete=self.include_incomplete)
         elif self.at is not None:
-            raise Failed("--at requires a directory or an S3 URL instead of a file", 2)
+            raise Failed("--at requires a directory or an S3 URL instead of a file", ExitCode.USAGE)
         yield str(location), FileBackup(location)
 
     async def _choose(
@@ -78,7 +78,7 @@ class Selection:
             raise Failed(
                 f"{entry.name} is dated in the future, so it may not be the newest backup: "
                 "check this machine's clock, or select a backup with --at",
-                2,
+                ExitCode.USAGE,
             )
         if skipped:
             click.echo(
@@ -110,11 +110,13 @@ def execute(action: str, work: Coroutine[Any, Any, T]) -> T:
     try:
         return asyncio.run(work)
     except InvalidBackup as error:
-        raise Failed(str(error), CORRUPT) from None
+        raise Failed(str(error), ExitCode.CORRUPT) from None
     except NotFound as error:
-        raise Failed(str(error), 3) from None
+        raise Failed(str(error), ExitCode.NOT_FOUND) from None
     except (HubError, ClusterError) as error:
         unreachable = isinstance(error, BucketUnavailable)
-        raise Failed(f"{action} failed: {error}", 6 if unreachable else 1) from None
+        raise Failed(
+            f"{action} failed: {error}", ExitCode.UNAVAILABLE if unreachable else ExitCode.FAILURE
+        ) from None
     except OSError as error:
         raise Failed(f"{action} failed: {error.strerror or error}") from None

@@ -9,6 +9,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics.checks_identity import identity_findings
 from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
 from hexhub.cli.diagnostics.checks_upgrade import check_schema
@@ -115,9 +116,9 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
         ),
     )
     if not value["quorum"] or inactive:
-        raise click.exceptions.Exit(6)
+        raise click.exceptions.Exit(ExitCode.UNAVAILABLE)
     if print_lost(value):
-        raise click.exceptions.Exit(7)
+        raise click.exceptions.Exit(ExitCode.CORRUPT)
 
 
 def _missing_objects(member: dict[str, Any]) -> str:
@@ -163,7 +164,8 @@ def _wait_for_membership(options: Options) -> None:
         waits_for = value.get("waits_for") or waits_for
         time.sleep(0.1)
     raise Failed(
-        f"the data was copied, but this node is not a member yet; waiting for {waits_for}", 6
+        f"the data was copied, but this node is not a member yet; waiting for {waits_for}",
+        ExitCode.UNAVAILABLE,
     )
 
 
@@ -197,7 +199,7 @@ def init(options: Options, as_json: bool) -> None:
     """
     value = options.request("POST", "/cluster/init")
     if not _reopens(options, inactivity):
-        raise Failed("the node did not reopen as a new hub; check its log", 6)
+        raise Failed("the node did not reopen as a new hub; check its log", ExitCode.UNAVAILABLE)
     show(value, as_json, f"{value['node']} is now a separate hub")
 
 
@@ -255,7 +257,10 @@ def remove(options: Options, name: str, skip_copy: bool, as_json: bool) -> None:
 def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
     """Print the result of `cluster remove`. Raises Failed if the member remains."""
     if pending := value.get("pending_objects"):
-        raise Failed(f"{name} is still a member, with {pending} objects to copy: run it again", 6)
+        raise Failed(
+            f"{name} is still a member, with {pending} objects to copy: run it again",
+            ExitCode.UNAVAILABLE,
+        )
     warn_if_not_copied(value)
     print_lost(value)
     warn_about_loosened(value)
@@ -286,7 +291,10 @@ def demote(options: Options, name: str, skip_copy: bool, as_json: bool) -> None:
 def show_role(value: Any, as_json: bool, name: str, role: str) -> None:
     """Print the result of `cluster promote` or `demote`. Raises Failed if the role is unchanged."""
     if pending := value["pending_objects"]:
-        raise Failed(f"the role is unchanged, with {pending} objects to copy: run it again", 6)
+        raise Failed(
+            f"the role is unchanged, with {pending} objects to copy: run it again",
+            ExitCode.UNAVAILABLE,
+        )
     print_lost(value)
     warn_about_loosened(value)
     show(value, as_json, f"{name} is a {role}")
@@ -342,7 +350,7 @@ def restart_plan(options: Options, as_json: bool) -> None:
         lines.insert(0, f"Do not restart yet: {', '.join(unhealthy)} cannot be reached.")
     show({"ready": not unhealthy, "plan": steps}, as_json, "\n".join(lines))
     if unhealthy:
-        raise click.exceptions.Exit(6)
+        raise click.exceptions.Exit(ExitCode.UNAVAILABLE)
 
 
 def _steps(options: Options, name: str, *, leads: bool) -> list[str]:

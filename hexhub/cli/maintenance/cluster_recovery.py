@@ -7,6 +7,7 @@ from dataclasses import asdict
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
 from hexhub.cli.framework.node import Failed, Options, as_json, show
@@ -49,7 +50,7 @@ def recover(
     options.local.confirm_offline_change()
     directory, me = options.config.data_dir / "cluster", options.config.node_name
     if not directory.is_dir():
-        raise Failed(f"{directory} does not exist: set DATA_DIR or NODE_NAME", 3)
+        raise Failed(f"{directory} does not exist: set DATA_DIR or NODE_NAME", ExitCode.NOT_FOUND)
     try:
         others = sorted(set(members_on_disk(directory)) - {me})
         replicas = set(replicas_on_disk(directory))
@@ -57,7 +58,8 @@ def recover(
         if sorted(set(names) - replicas) != voters:
             listed = " ".join(voters) or "none"
             raise Failed(
-                f"specify exactly the other members recorded in this node's data: {listed}", 5
+                f"specify exactly the other members recorded in this node's data: {listed}",
+                ExitCode.INVALID,
             )
         missing = (
             _store_replica_objects(options, allow_missing_objects, as_json)
@@ -70,7 +72,7 @@ def recover(
         if me not in replicas and options.config.storage_type == "local":
             missing = _report_voter_objects(options)
     except ClusterError as error:
-        raise Failed(str(error), 5) from None
+        raise Failed(str(error), ExitCode.INVALID) from None
     finally:
         restore_ownership(options.config.data_dir)
     value = {
@@ -129,7 +131,9 @@ def _store_replica_objects(
     except (HubError, OSError) as error:
         advice = ". If the bucket is lost, set a new bucket or STORAGE_TYPE=local"
         reason = f"{error}{'' if config.storage_type == 'local' else advice}"
-        raise Failed(f"not recovered, because the storage check failed: {reason}", 6) from None
+        raise Failed(
+            f"not recovered, because the storage check failed: {reason}", ExitCode.UNAVAILABLE
+        ) from None
     finally:
         if config.storage_path.exists():
             restore_ownership(config.storage_path)
@@ -141,7 +145,7 @@ def _store_replica_objects(
         raise Failed(
             f"this replica lacks {len(missing)} of the hub's objects; nothing was changed. Use "
             "another replica or a backup, or accept the loss with --allow-missing-objects",
-            7,
+            ExitCode.CORRUPT,
         )
     return listed
 

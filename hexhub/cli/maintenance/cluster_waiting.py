@@ -10,6 +10,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Options, quote_segment
@@ -22,7 +23,6 @@ WAIT_MAX_S = 20
 """Each request scans all objects, so later ones wait longer. This stays below proxy timeouts."""
 PAUSE_S = 0.5
 UNGUARDED_VERSIONS = ("0.1.", "0.2.", "0.3.")
-NOT_FOUND, UNAVAILABLE = 3, 6
 
 
 def request_removal(options: Options, name: str | None, *, skip_copy: bool) -> dict[str, Any]:
@@ -77,7 +77,7 @@ def request_change(options: Options, path: str, *, skip_copy: bool = False) -> d
             raise Failed(
                 f"nothing was changed, because {pending} objects could not be copied to the "
                 "voters: check their disk space and logs, then run this command again",
-                UNAVAILABLE,
+                ExitCode.UNAVAILABLE,
             )
         query["sources"] = ",".join(value.get("sources", ()))
         time.sleep(PAUSE_S)
@@ -97,7 +97,9 @@ def wait_until_safe(options: Options, timeout_s: float) -> dict[str, Any]:
             return value
         reason = value["waits_for"]
         if time.monotonic() >= deadline:
-            raise Failed(f"not safe to continue after {timeout_s:.0f} s: {reason}", UNAVAILABLE)
+            raise Failed(
+                f"not safe to continue after {timeout_s:.0f} s: {reason}", ExitCode.UNAVAILABLE
+            )
         if reason != shown:
             click.echo(for_terminal(f"Waiting: {reason}"), err=True)
         shown, wait_s = reason, min(2 * wait_s, WAIT_MAX_S)
@@ -109,13 +111,13 @@ def _check_safety(options: Options, wait_s: int) -> dict[str, Any]:
     try:
         return dict(options.request("GET", "/cluster/safety", query=query, timeout_s=REQUEST_S))
     except Failed as error:
-        if error.exit_code == UNAVAILABLE:  # the node may be restarting
+        if error.exit_code == ExitCode.UNAVAILABLE:  # the node may be restarting
             return {"safe": False, "waits_for": str(error)}
-        if error.exit_code != NOT_FOUND:
+        if error.exit_code != ExitCode.NOT_FOUND:
             raise
         reason = "--wait requires a node that runs HexHub 0.4.0 or later"
         if not options.is_remote:
-            raise Failed(reason, UNAVAILABLE) from None
+            raise Failed(reason, ExitCode.UNAVAILABLE) from None
         if options.node is not None:
             raise
         return {"safe": False, "waits_for": reason}  # the load balancer may choose another node

@@ -13,6 +13,7 @@ import click
 from cluster import DataInUse
 from hexhub.backup import Header, InvalidBackup, Progress, access, read, replacement, restore
 from hexhub.cli.common import node_files
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.local_node import LocalNode, warn
 from hexhub.cli.diagnostics.checks_local import DISK_BAD
@@ -179,11 +180,11 @@ def _has_own_secret_file(config: Config) -> bool:
 def _require_stopped(node: LocalNode) -> None:
     advice = "run `systemctl stop hexhub`" if node.service else "stop it"
     if node.running is not None:
-        raise Failed(f"{node} is running: {advice}, then repeat this command", 5)
+        raise Failed(f"{node} is running: {advice}, then repeat this command", ExitCode.INVALID)
     try:
         replacement.check_stopped(node.data_dir)
     except DataInUse as error:
-        raise Failed(f"{error}: {advice}, then repeat this command", 5) from None
+        raise Failed(f"{error}: {advice}, then repeat this command", ExitCode.INVALID) from None
 
 
 def warn_about_access(node: LocalNode, header: Header) -> list[str]:

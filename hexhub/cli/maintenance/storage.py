@@ -14,6 +14,7 @@ from typing import Any
 import click
 
 from hexhub.cli.common import node_files
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.deleting import confirm
 from hexhub.cli.framework.groups import CommandGroup
@@ -21,7 +22,6 @@ from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.maintenance.storage_migration import migration
 from hexhub.errors import HubError
 
-UNAVAILABLE, DAMAGED, PARTIAL = 6, 7, 10
 STATS_LABELS = {
     "objects": "objects",
     "bytes": "bytes",
@@ -105,7 +105,9 @@ def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
         confirm(f"{used}\n{question}", abort=True)
     value = options.request("POST", "/storage/claim", body={"dry_run": False})
     if value["problem"]:
-        raise Failed(f"{value['problem']}. Stop that cluster and run this command again.", 5)
+        raise Failed(
+            f"{value['problem']}. Stop that cluster and run this command again.", ExitCode.INVALID
+        )
     text = f"Cluster {value['cluster']} owns the storage. Garbage collection is enabled."
     show(value, as_json, text + (f"\nUnregistered: {others}" if others else ""))
 
@@ -127,7 +129,7 @@ def show_verification(last: dict[str, Any], as_json: bool, repair: bool) -> None
     """Print the last line of a verification. Raises Failed unless every object is intact."""
     if "result" not in last:
         reason = last.get("error", "the node closed the connection")
-        raise Failed(f"verification could not be completed: {reason}", UNAVAILABLE)
+        raise Failed(f"verification could not be completed: {reason}", ExitCode.UNAVAILABLE)
     report = last["result"]
     damaged, repaired = report["damaged"], report["repaired"]
     lines = [_describe(each, "repaired") for each in repaired]
@@ -136,7 +138,7 @@ def show_verification(last: dict[str, Any], as_json: bool, repair: bool) -> None
     show(report, as_json, "\n".join(lines))
     if damaged:
         advice = "restore them from a backup" if repair else "run this command with --repair"
-        raise Failed(f"objects are missing or corrupt: {advice}", DAMAGED)
+        raise Failed(f"objects are missing or corrupt: {advice}", ExitCode.CORRUPT)
 
 
 def _describe(finding: dict[str, Any], state: str) -> str:
@@ -193,7 +195,7 @@ def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> Non
     for name, reason in value["failed"].items():
         click.echo(f"hexhub: {name}: {reason}", err=True)
     if value["failed"]:
-        raise Failed("some objects were not copied; run this again", PARTIAL)
+        raise Failed("some objects were not copied; run this again", ExitCode.PARTIAL)
 
 
 async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.follow_ups import with_hub
@@ -17,7 +18,6 @@ from hexhub.cli.framework.node import Failed, Options, as_json, show
 F = TypeVar("F", bound=Callable[..., Any])
 
 PATH = "/storage/migration"
-REFUSED, UNAVAILABLE = 5, 6
 POLL_S = 1.0
 REQUEST_TIMEOUT_S = 90.0
 FAILED_POLLS_MAX = 10
@@ -66,7 +66,7 @@ def start(options: Options, to: str, no_wait: bool, timeout: int | None, as_json
     if not no_wait:
         value = _wait_while(options, value, "copying", timeout)
         if value["state"] in ("none", "canceling"):
-            raise Failed("the migration was ended by another command", REFUSED)
+            raise Failed("the migration was ended by another command", ExitCode.INVALID)
     show(value, as_json, _describe(value))
 
 
@@ -121,7 +121,9 @@ def _end(
     if not no_wait:
         value = _wait_while(options, value, f"{verb}ing", timeout)
         if value["state"] != "none":
-            raise Failed(f"another command changed the migration to {value['state']}", REFUSED)
+            raise Failed(
+                f"another command changed the migration to {value['state']}", ExitCode.INVALID
+            )
     text = _describe(value)
     if force:
         text += with_hub(
@@ -152,7 +154,7 @@ def _wait_while(
                 raise Failed(
                     f"the migration is still {state}, and continues in the background: see "
                     "`hexhub storage migration status`",
-                    UNAVAILABLE,
+                    ExitCode.UNAVAILABLE,
                 )
             time.sleep(POLL_S)
             try:

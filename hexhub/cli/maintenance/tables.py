@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import explain_unknown_route
 from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.follow_ups import with_hub
@@ -45,7 +46,10 @@ def show_check(value: dict[str, Any], as_json: bool) -> None:
     text = format_table(rows, ("MEMBER", "DIGEST"))
     show(value, as_json, f"{text}\n{finding.said}" if finding.level == "ok" else text)
     if finding.level != "ok":
-        raise Failed(with_hub(f"{finding.said}: {finding.fix}"), 7 if finding.level == "bad" else 6)
+        raise Failed(
+            with_hub(f"{finding.said}: {finding.fix}"),
+            ExitCode.CORRUPT if finding.level == "bad" else ExitCode.UNAVAILABLE,
+        )
 
 
 @tables.command("rebuild")
@@ -68,7 +72,7 @@ def check_tables(options: Options) -> Iterator[Finding]:
     try:
         value = options.request("GET", "/tables")
     except Failed as error:
-        if error.exit_code != 3:
+        if error.exit_code != ExitCode.NOT_FOUND:
             raise
         yield Finding("tables", "note", "not checked by this node's version", "upgrade the node")
         return

@@ -6,6 +6,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import deleting
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 
@@ -38,7 +39,7 @@ def takeover(options: Options, dry_run: bool, yes: bool, force: bool, as_json: b
         raise Failed(
             "this node runs a release before 0.4.0: "
             "run `hexhub storage claim` and `hexhub backup claim` instead",
-            5,
+            ExitCode.INVALID,
         )
     owners = "\n".join(_describe(name, status) for name, status in before.items())
     if dry_run:
@@ -52,7 +53,7 @@ def takeover(options: Options, dry_run: bool, yes: bool, force: bool, as_json: b
         deleting.confirm(f"{owners}\n{QUESTION}", abort=True)
     after = {name: options.request("POST", ROUTES[name], body={"force": force}) for name in names}
     if problem := after["storage"]["problem"]:
-        raise Failed(f"{problem}. Stop that hub and run this command again.", 5)
+        raise Failed(f"{problem}. Stop that hub and run this command again.", ExitCode.INVALID)
     backups = f" and the backups in {after['backups']['location']}" if "backups" in after else ""
     text = f"Cluster {after['storage']['cluster']} owns the storage{backups}."
     show({"backups": None} | after, as_json, text)

@@ -16,6 +16,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
 from hexhub.cli.common.transfers import Upload, replacing
@@ -279,7 +280,7 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
             for row in progress(sources, len(sources), "Importing sources"):
                 results.append(_import_source(options, row, read(row["path"])))
     except READ_ERRORS as error:
-        raise Failed(f"{file}: not a mirror export: {error}", 2) from None
+        raise Failed(f"{file}: not a mirror export: {error}", ExitCode.USAGE) from None
     if stale := sum(section.stale for section in sections.values()):
         click.echo(
             f"hexhub: {stale} files were stale when they were exported, and may lack "
@@ -351,7 +352,7 @@ def _read_manifest(data: Upload | None) -> tuple[dict[str, Section], list[dict[s
         manifest = json.loads(b"".join(data or ()))
         if (number := manifest["format"]) not in range(1, FORMAT + 1):
             problem = f"unsupported export format {number} (supported: {FORMAT}); upgrade HexHub"
-            raise Failed(problem, 2)
+            raise Failed(problem, ExitCode.USAGE)
         sections = {**manifest.get("upstreams", {}), PUBLIC: manifest}
         sources = [
             row | {key: str(row[key]) for key in ("path", "url", "fetched_at")}
@@ -359,13 +360,15 @@ def _read_manifest(data: Upload | None) -> tuple[dict[str, Section], list[dict[s
         ]
         return {name: _read_section(each) for name, each in sections.items()}, sources
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
-        raise Failed("not a mirror export: the manifest is missing or invalid", 2) from None
+        raise Failed(
+            "not a mirror export: the manifest is missing or invalid", ExitCode.USAGE
+        ) from None
 
 
 def _read_section(section: Any) -> Section:
     rows = section["files"]
     if not all(isinstance(row["path"], str) and row["fetched_at"] for row in rows):
-        raise Failed("not a mirror export: a manifest entry is incomplete", 2)
+        raise Failed("not a mirror export: a manifest entry is incomplete", ExitCode.USAGE)
     # Before 0.4.0, only retained tarballs recorded a removal.
     removals = {
         tuple(row["path"].removeprefix("tarballs/").removesuffix(".tar").partition("-")[::2]): at

@@ -15,6 +15,7 @@ from typing import Any
 import click
 
 from hexhub.cli.common import node_files
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, AccessDenied, is_unknown_route
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
@@ -108,9 +109,11 @@ def mirror_add(
     would still go to other hosts are listed as external.
     """
     if not packages and not locks and not tools:
-        raise Failed("specify a package name or --lock", 2)
+        raise Failed("specify a package name or --lock", ExitCode.USAGE)
     if tools and upstream:
-        raise Failed("tools come from allowed sources: use --tool without --upstream", 2)
+        raise Failed(
+            "tools come from allowed sources: use --tool without --upstream", ExitCode.USAGE
+        )
     versions = source_requests.parse_tools(tools)
     with_sources = upstream is None and (bool(tools) or source_requests.has_sources(options))
     selected = select_upstream(options, upstream).get("upstream", PUBLIC)
@@ -299,9 +302,11 @@ def report_results(results: list[dict[str, Any]], as_json: bool) -> None:
     value = {"requested": len(results), "wanted": len(results), **counts, "files": results}
     show(value, as_json, text)
     if counts["failed"] or counts["missing"]:
-        raise Failed(f"{counts['failed'] + counts['missing']} files are not cached", 1)
+        raise Failed(
+            f"{counts['failed'] + counts['missing']} files are not cached", ExitCode.FAILURE
+        )
     if counts["refused"]:
-        raise Failed(f"{counts['refused']} files are blocked by rules", 5)
+        raise Failed(f"{counts['refused']} files are blocked by rules", ExitCode.INVALID)
 
 
 @mirror.command("key")
@@ -359,9 +364,9 @@ async def _upstream_key(config: Config, fingerprint: str | None) -> tuple[str, b
         try:
             seen = await source.trust(None, fingerprint)
         except Malformed as error:
-            raise Failed(f"{place.registry_url}: {error}", 7) from None
+            raise Failed(f"{place.registry_url}: {error}", ExitCode.CORRUPT) from None
         except SourceUnavailable as error:
-            raise Failed(str(error), 1) from None
+            raise Failed(str(error), ExitCode.FAILURE) from None
         assert source.key is not None
         return seen, signing_key.public_key_pem(source.key)
 
@@ -402,7 +407,7 @@ def mirror_show(options: Options, package: str, upstream: str | None, as_json: b
     query = select_upstream(options, upstream) | {"package": package}
     value = options.request("GET", "/mirror/kept", query=query)
     if not value:
-        raise Failed(f"{package} has no cached files", 3)
+        raise Failed(f"{package} has no cached files", ExitCode.NOT_FOUND)
     rows = [
         (
             row["path"],
@@ -487,7 +492,9 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
         text = format_table(lines, ("FILE", "REASON")) + "\n\n" + text
     show(results, as_json, text)
     if bad:
-        raise Failed("evict the damaged files; they will be fetched again on demand", 1)
+        raise Failed(
+            "evict the damaged files; they will be fetched again on demand", ExitCode.FAILURE
+        )
 
 
 @mirror.command("evict")
@@ -517,7 +524,7 @@ def mirror_evict(
     Packages published to this hub are not affected.
     """
     if sum(each is not None for each in (package, path, quota)) != 1:
-        raise Failed("specify exactly one of PACKAGE, --path and --quota", 2)
+        raise Failed("specify exactly one of PACKAGE, --path and --quota", ExitCode.USAGE)
     body = {"package": package, "path": path, "quota": quota, "dry_run": dry_run}
     query = select_upstream(options, upstream)
     value = options.request("POST", "/mirror/evict", query=query, body=body)

@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import explain_unknown_route, is_unknown_route
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.diagnostics.checks_local import Finding
@@ -66,7 +67,9 @@ def parse_tools(given: Iterable[str]) -> dict[str, list[str]]:
             build_downloads.tool_url(tool, version, "linux-x64")
         except Malformed:
             tools = ", ".join(build_downloads.TOOLS)
-            raise Failed(f"--tool {each}: expected TOOL@VERSION, for one of {tools}", 2) from None
+            raise Failed(
+                f"--tool {each}: expected TOOL@VERSION, for one of {tools}", ExitCode.USAGE
+            ) from None
         found.setdefault(tool, []).append(version)
     return found
 

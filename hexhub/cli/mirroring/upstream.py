@@ -9,6 +9,7 @@ from typing import Any, BinaryIO
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import explain_unknown_route, is_unknown_route
 from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.deleting import Consent, confirmation_options
@@ -64,10 +65,10 @@ def _connection(
     try:
         key = text_file.decode(key_file.read(KEY_SIZE_MAX)) if key_file else None
     except Malformed as error:
-        raise Failed(f"--key-file: {error}", 2) from None
+        raise Failed(f"--key-file: {error}", ExitCode.USAGE) from None
     pem = read_text(public_key) if public_key else None
     if pem is not None and not pem.strip():
-        raise Failed(f"--public-key: {public_key} is empty. Download the key again", 2)
+        raise Failed(f"--public-key: {public_key} is empty. Download the key again", ExitCode.USAGE)
     return {
         "public_key": pem,
         "fingerprint": fingerprint,
@@ -111,7 +112,7 @@ def add(options: Options, /, name: str, url: str, org: str, as_json: bool, **giv
     NAME is the repository's name in mix.lock. Check that the vendor's license permits mirroring.
     """
     if not given["public_key"] and not given["fingerprint"]:
-        raise Failed("specify --public-key or --fingerprint", 2)
+        raise Failed("specify --public-key or --fingerprint", ExitCode.USAGE)
     body = {"name": name, "url": url, "org": org} | _connection(**given)
     value = _request(options, "POST", body=body, timeout_s=TEST_TIMEOUT_S)
     setup = (
@@ -132,7 +133,7 @@ def change(
 ) -> None:
     """Replace an upstream's key, URL, public key or organization. Cached files are retained."""
     if not (url or org or any(value for key, value in given.items() if key != "skip_test")):
-        raise Failed("specify what to change, such as --key-file", 2)
+        raise Failed("specify what to change, such as --key-file", ExitCode.USAGE)
     body = {"url": url, "org": org} | _connection(**given)
     value = _request(options, "PUT", f"/{quote_segment(name)}", body=body, timeout_s=TEST_TIMEOUT_S)
     without_key = "" if value["has_key"] else " It has no key."

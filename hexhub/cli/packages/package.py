@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -28,7 +29,7 @@ def package() -> None:
 def _split(name: str) -> tuple[str, str]:
     repository, slash, package_name = name.partition("/")
     if not slash:
-        raise Failed("include the repository: hexpm/NAME or ORGANIZATION/NAME", 2)
+        raise Failed("include the repository: hexpm/NAME or ORGANIZATION/NAME", ExitCode.USAGE)
     return repository, package_name
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import AccessDenied
 from hexhub.cli.common.transport import Request, Response
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
@@ -17,8 +18,6 @@ from hexhub.formats.packages import docs_archive, file_tree, tarball
 from hexhub.formats.text.control_characters import for_terminal
 
 TIMEOUT_S = 120.0
-INVALID = 5
-PARTIAL = 10
 
 
 @click.command("publish")
@@ -60,7 +59,7 @@ def publish(
     try:
         package = tarball.read_metadata(data)
     except Malformed as error:
-        raise Failed(f"{file} is not a valid package tarball: {error}", INVALID) from None
+        raise Failed(f"{file} is not a valid package tarball: {error}", ExitCode.INVALID) from None
     archive = _pack_docs(docs) if docs else None
     label = for_terminal(f"{organization}/{package.name} {package.version}")
     repository, name, version = (
@@ -90,7 +89,7 @@ def publish(
             raise Failed(
                 f"{label} is {state}, but its documentation was not uploaded ({error}); "
                 "run the command again",
-                PARTIAL,
+                ExitCode.PARTIAL,
             ) from None
         text += "\nUploaded the documentation"
     result = {"repository": organization, "package": package.name, "version": package.version}
@@ -109,7 +108,9 @@ def _upload(options: Options, path: str, content: bytes) -> tuple[Response, str]
 def _pack_docs(directory: Path) -> bytes:
     """Build and validate a reproducible docs archive. Raises Failed."""
     if not (directory / "index.html").is_file():
-        raise Failed(f"{directory} has no index.html: pass the generated documentation", INVALID)
+        raise Failed(
+            f"{directory} has no index.html: pass the generated documentation", ExitCode.INVALID
+        )
 
     def normalize(entry: tarfile.TarInfo) -> tarfile.TarInfo:
         # A link could publish a file from outside the directory.
@@ -132,7 +133,9 @@ def _pack_docs(directory: Path) -> bytes:
                 archive.add(path, path.name, filter=normalize)
         docs_archive.check(buffer.getvalue())
     except (Malformed, OSError) as error:
-        raise Failed(f"cannot publish {directory} as documentation: {error}", INVALID) from None
+        raise Failed(
+            f"cannot publish {directory} as documentation: {error}", ExitCode.INVALID
+        ) from None
     return buffer.getvalue()
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from hexhub.cli.accounts.org import org
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.packages.package import package
 from hexhub.cli.remote import job_polling
@@ -123,7 +124,7 @@ def _rules(options: Options, path: str, given: dict[str, object], as_json: bool)
 def _split(name: str) -> tuple[str, str]:
     repository, slash, package_name = name.partition("/")
     if not slash:
-        raise Failed("include the repository: hexpm/NAME or ORGANIZATION/NAME", 2)
+        raise Failed("include the repository: hexpm/NAME or ORGANIZATION/NAME", ExitCode.USAGE)
     return repository, package_name
 
 
@@ -207,7 +208,7 @@ def scan(options: Options, name: str | None, every: bool, detach: bool, as_json:
 def follow_scan(options: Options, job: str, as_json: bool) -> None:
     """Wait for a scan job and print its findings. Raises Failed if it is incomplete."""
     # Unlike other jobs, a lost scan has exited with 1 since the command was released.
-    value = job_polling.wait(options.transport, job, "releases", lost_code=1)
+    value = job_polling.wait(options.transport, job, "releases", lost_code=ExitCode.FAILURE)
     if value["state"] != "done":
         raise Failed(f"{value['state']}: {value['result']}")
     found = options.request("GET", "/secrets")
@@ -215,7 +216,9 @@ def follow_scan(options: Options, job: str, as_json: bool) -> None:
         found = [row for row in found if f"{row['repository']}/{row['package']}" == name]
     show(found, as_json, f"{value['result']}\n{_format_findings(found)}".strip())
     if value["failed"]:
-        raise Failed(f"the scan is incomplete for {value['failed']} of the releases", 10)
+        raise Failed(
+            f"the scan is incomplete for {value['failed']} of the releases", ExitCode.PARTIAL
+        )
 
 
 def _format_findings(found: list[dict[str, Any]]) -> str:

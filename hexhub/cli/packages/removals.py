@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from hexhub.cli.accounts.org import org
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.packages.package import package
@@ -44,7 +45,7 @@ def package_remove(
         _require_reason(reason)
     versions = options.request("GET", f"{path}/versions")
     if version and version not in versions:
-        raise Failed(f"{package_name} has no version {version}", 3)
+        raise Failed(f"{package_name} has no version {version}", ExitCode.NOT_FOUND)
     what = f"version {version} of {package_name}" if version else package_name
     whole = what if version else f"{package_name} with all its versions ({' '.join(versions)})"
     if not consent.confirm(whole, as_json):

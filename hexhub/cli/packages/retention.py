@@ -6,6 +6,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -25,7 +26,7 @@ def retention() -> None:
 def _path_and_query(where: str) -> tuple[str, dict[str, str]]:
     repository, slash, package = where.partition("/")
     if slash and not package:  # an unset variable must not widen a policy to the organization
-        raise Failed(f"{where} names no package: use REPOSITORY or REPOSITORY/NAME", 2)
+        raise Failed(f"{where} names no package: use REPOSITORY or REPOSITORY/NAME", ExitCode.USAGE)
     return f"/retention/{quote_segment(repository)}", {"package": package} if package else {}
 
 

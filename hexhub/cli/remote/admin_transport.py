@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import AccessDenied, Failed
 from hexhub.cli.common.transport import Request, Response
 from hexhub.cli.remote.hub_client import HubClient
@@ -43,5 +44,5 @@ def require_admin_api(url: str, response: Response) -> None:
         raise Failed(
             f"{url} has no administration API: check the URL, and that every node runs "
             "HexHub 0.3.0 or later",
-            6,
+            ExitCode.UNAVAILABLE,
         )

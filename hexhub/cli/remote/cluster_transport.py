@@ -10,6 +10,7 @@ from dataclasses import replace
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
 from hexhub.cli.common.transport import Request, Response, Transport
 from hexhub.cli.remote import job_polling
@@ -36,7 +37,7 @@ class ClusterTransport:
 
     def __init__(self, inner: Transport, node: str | None) -> None:
         if node is not None and not (node.strip() and node.isascii() and node.isprintable()):
-            raise Failed("--node must be a name from `hexhub cluster status`", 2)
+            raise Failed("--node must be a name from `hexhub cluster status`", ExitCode.USAGE)
         self._inner = inner
         self._selected = node
         self.pinned: str | None = None

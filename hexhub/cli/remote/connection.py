@@ -13,6 +13,7 @@ import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ProxyError
 
 from hexhub import __version__
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed, Failed, NotConnected
 from hexhub.cli.common.http_client import (
     RATE_LIMIT_RETRIES,
@@ -73,7 +74,7 @@ class Connection:
         if not may_retry or delay_s is None or delay_s > RATE_LIMIT_WAIT_MAX_S:
             reason = response.failure() if is_json(response) else "too many requests"
             when = f"in {delay_s} s" if delay_s else "later"
-            raise Failed(f"{self.url} returned 429 ({reason}): retry {when}", 6)
+            raise Failed(f"{self.url} returned 429 ({reason}): retry {when}", ExitCode.UNAVAILABLE)
         announce_retry(self.url, delay_s)
         time.sleep(delay_s)
 
@@ -81,7 +82,7 @@ class Connection:
     def _send(self, request: Request) -> Iterator[Response]:
         if {".", ".."} & set(request.path.split("/")):
             # URL normalization would turn a name such as ".." into a request for another route.
-            raise Failed("not found", 3)
+            raise Failed("not found", ExitCode.NOT_FOUND)
         payload, headers = request.encode()
         timeout = urllib3.Timeout(
             # urllib3 applies the connect timeout to sending the body as well.
@@ -121,7 +122,7 @@ class Connection:
             raise Failed(
                 f"{self.url} redirects to {location}, and credentials never follow a redirect: "
                 "specify the hub's final URL",
-                6,
+                ExitCode.UNAVAILABLE,
             )
         if is_json(response) or status == 429:
             return
@@ -136,7 +137,7 @@ class Connection:
             raise Failed(
                 f"{self.url} returned {status} with a response that is not from the HexHub API: "
                 "check the URL and any proxy in front of the hub",
-                EXIT_CODES[status] if status in (401, 403) else 6,
+                EXIT_CODES[status] if status in (401, 403) else ExitCode.UNAVAILABLE,
             )
 
     @contextmanager
@@ -149,7 +150,7 @@ class Connection:
                 raise Failed(
                     f"cannot verify the certificate of {self.url} ({cause.verify_message}): "
                     "for a private certificate authority, use --hub-ca-file",
-                    6,
+                    ExitCode.UNAVAILABLE,
                 ) from None
             reason = getattr(cause, "strerror", None) or str(cause) or type(cause).__name__
             if isinstance(error, ProxyError):
@@ -201,4 +202,6 @@ def _create_pool(url: str, ca_file: str | None) -> urllib3.PoolManager:
         )
     except (HTTPError, ValueError):
         variable = f"{parts.scheme.upper()}_PROXY"
-        raise Failed(f"unsupported proxy: set {variable} to an HTTP or HTTPS URL", 2) from None
+        raise Failed(
+            f"unsupported proxy: set {variable} to an HTTP or HTTPS URL", ExitCode.USAGE
+        ) from None

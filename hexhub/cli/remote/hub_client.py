@@ -12,6 +12,7 @@ from itertools import count
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import AccessDenied, Failed
 from hexhub.cli.common.transport import Request, Response
 from hexhub.cli.remote import oauth
@@ -26,7 +27,9 @@ def environment_key(variable: str = "HEXHUB_API_KEY") -> str | None:
     """Return the API key in an environment variable, if any. Raises Failed."""
     key = os.environ.get(variable, "").strip()
     if not (key.isascii() and key.isprintable()):
-        raise Failed(f"{variable} contains invalid characters: set it to the key alone", 2)
+        raise Failed(
+            f"{variable} contains invalid characters: set it to the key alone", ExitCode.USAGE
+        )
     return key or None
 
 

@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import AccessDenied, Failed
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.common.transport import Request, Response, SocketTransport, Transport
@@ -20,11 +21,14 @@ POLL_INTERVAL_S = 0.2
 RECONNECT_INTERVAL_S = 1.0
 RECONNECT_TIMEOUT_S = 120.0
 """Longer than the heartbeat timeout, after which other nodes report a job as interrupted."""
-NOT_FOUND, UNAVAILABLE, INTERRUPTED = 3, 6, 130
 
 
 def wait(
-    transport: Transport, id: str, unit: str = "items", *, lost_code: int = UNAVAILABLE
+    transport: Transport,
+    id: str,
+    unit: str = "items",
+    *,
+    lost_code: ExitCode = ExitCode.UNAVAILABLE,
 ) -> dict[str, Any]:
     """Return the job once it has ended. Raises Failed if it is lost or stays unreachable."""
     bar, advice = Progress(unit), f"run `hexhub job attach {id}`"
@@ -37,7 +41,9 @@ def wait(
                 raise AccessDenied(f"{error}. Job {id} may still be running") from None
             except Failed as error:
                 # A control socket fails only with its node, and there is no other node to ask.
-                if error.exit_code != UNAVAILABLE or isinstance(transport, SocketTransport):
+                if error.exit_code != ExitCode.UNAVAILABLE or isinstance(
+                    transport, SocketTransport
+                ):
                     raise
                 if failing_since is None:
                     failing_since = time.monotonic()
@@ -45,7 +51,7 @@ def wait(
                     click.echo(for_terminal(f"hexhub: reconnecting to job {id}"), err=True)
                 if time.monotonic() - failing_since >= RECONNECT_TIMEOUT_S:
                     text = f"{error}. The job's outcome is unknown: {advice}"
-                    raise Failed(text, UNAVAILABLE) from None
+                    raise Failed(text, ExitCode.UNAVAILABLE) from None
                 time.sleep(RECONNECT_INTERVAL_S)
                 continue
             failing_since = None
@@ -55,7 +61,7 @@ def wait(
                 bar.show(job["done"], job["total"])
             time.sleep(POLL_INTERVAL_S)
     except KeyboardInterrupt:
-        raise Failed(f"interrupted; the job continues: {advice}", INTERRUPTED) from None
+        raise Failed(f"interrupted; the job continues: {advice}", ExitCode.INTERRUPTED) from None
     finally:
         bar.end()
     if job["state"] == "interrupted":
@@ -73,10 +79,10 @@ def _poll(transport: Transport, id: str) -> dict[str, Any]:
         return _get(transport, f"{path}/result")
     except Failed as error:
         # The job's node is down or was removed, but every node has the job's state.
-        if error.exit_code in (NOT_FOUND, UNAVAILABLE):
+        if error.exit_code in (ExitCode.NOT_FOUND, ExitCode.UNAVAILABLE):
             with suppress(Failed):
                 job = _get(transport, path)
-                if job["state"] == "interrupted" or error.exit_code == NOT_FOUND:
+                if job["state"] == "interrupted" or error.exit_code == ExitCode.NOT_FOUND:
                     return job
         raise
 
@@ -97,7 +103,7 @@ def response_of(job: Mapping[str, Any]) -> Response:
         raise Failed(
             f"job {job['id']} finished, but node {job['node']} no longer has its result: "
             "run the command again",
-            UNAVAILABLE,
+            ExitCode.UNAVAILABLE,
         )
-    code = UNAVAILABLE if job["state"] == "stopped" else 1
+    code = ExitCode.UNAVAILABLE if job["state"] == "stopped" else ExitCode.FAILURE
     raise Failed(f"job {job['id']} {job['state']} on node {job['node']}: {job['result']}", code)

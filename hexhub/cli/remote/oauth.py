@@ -10,6 +10,7 @@ from typing import TypeVar
 
 import msgspec
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.transport import Request
 from hexhub.cli.remote.connection import Connection
@@ -27,7 +28,7 @@ class OauthError(Failed):
     """An OAuth error response."""
 
     def __init__(self, code: str, description: str) -> None:
-        super().__init__(description, 4)
+        super().__init__(description, ExitCode.PERMISSION_DENIED)
         self.code = code
 
 
@@ -64,14 +65,16 @@ def wait_for_approval(connection: Connection, pending: DeviceAuthorization) -> L
             return _request_tokens(connection, fields)
         except OauthError as error:
             if expired or error.code == "expired_token":
-                raise Failed("the login code has expired: run the command again", 4) from None
+                raise Failed(
+                    "the login code has expired: run the command again", ExitCode.PERMISSION_DENIED
+                ) from None
             if error.code == "slow_down":
                 interval_s += SLOW_DOWN_S
             elif error.code != "authorization_pending":
                 raise
         except Failed as error:
             # Polling is safe to repeat, so a login survives a node restart or an election.
-            if expired or error.exit_code != 6:
+            if expired or error.exit_code != ExitCode.UNAVAILABLE:
                 raise
 
 
@@ -113,4 +116,6 @@ def _post(connection: Connection, endpoint: str, fields: Mapping[str, str], resu
     try:
         return msgspec.convert(value, result)
     except msgspec.ValidationError:
-        raise Failed(f"{connection.url} sent an invalid OAuth response: check the URL", 6) from None
+        raise Failed(
+            f"{connection.url} sent an invalid OAuth response: check the URL", ExitCode.UNAVAILABLE
+        ) from None

@@ -6,13 +6,12 @@ from pathlib import Path
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.errors import Malformed
 from hexhub.formats.advisories import osv
 from hexhub.formats.text.control_characters import for_terminal
-
-PARTIAL = 10
 
 
 @click.group("advisory", cls=CommandGroup)
@@ -39,7 +38,7 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
             read, changed = read + value["read"], changed + len(value["changed"])
             about_hex = about_hex or any(entry.affected for _, entry in batch)
     except Malformed as error:
-        raise Failed(f"{file}: {error}", PARTIAL if read else 5) from None
+        raise Failed(f"{file}: {error}", ExitCode.PARTIAL if read else ExitCode.INVALID) from None
     result = {"read": read, "changed": changed} | ({"problems": problems} if problems else {})
     show(result, as_json, f"advisories: {read} read, {changed} new or changed")
     if not about_hex and not changed:
@@ -47,7 +46,7 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
     for problem in problems:
         click.echo(for_terminal(f"hexhub: {file}: {problem}"), err=True)
     if problems:
-        raise SystemExit(PARTIAL)
+        raise SystemExit(ExitCode.PARTIAL)
 
 
 @advisory.command("list")
@@ -67,7 +66,7 @@ def _scope(scope: str) -> tuple[str, dict[str, str]]:
     """The path and query for `ORG` or `ORG/PROJECT`."""
     organization, slash, project = scope.lower().partition("/")
     if not organization or (slash and not project):  # an unset variable must not widen the scope
-        raise Failed("SCOPE must be ORG or ORG/PROJECT", 2)
+        raise Failed("SCOPE must be ORG or ORG/PROJECT", ExitCode.USAGE)
     return f"/accepted-advisories/{quote_segment(organization)}", {"project": project}
 
 

@@ -11,6 +11,7 @@ import click
 import msgspec
 from aiohttp import ClientError
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.http_client import create_client, fetch
 from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.framework.package_access import PackageAccess, select_access
@@ -20,8 +21,6 @@ from hexhub.outbound.http_client import NotAllowed, TooLarge
 
 RESPONSE_SIZE_MAX = 32 * 1024 * 1024
 REQUEST_TIMEOUT_S = 60.0
-FOUND = 5
-UNAVAILABLE = 6
 ADVICE = {
     403: "set HEX_API_KEY to a key that can read the private packages, or use --third-party",
     503: "retry later, or use --allow-incomplete",
@@ -93,22 +92,26 @@ def check(
     try:
         status, outcome, body = asyncio.run(_request(access, data, query))
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
-        raise Failed(f"cannot reach {url}: {str(error) or type(error).__name__}", 6) from None
+        raise Failed(
+            f"cannot reach {url}: {str(error) or type(error).__name__}", ExitCode.UNAVAILABLE
+        ) from None
     text = body.decode("utf-8", "replace")
     incomplete = status in ADVICE and outcome == "incomplete"
     if not (status == 200 or (status == 422 and fail) or incomplete):
-        code = UNAVAILABLE if status in (502, 503, 504) else 1
+        code = ExitCode.UNAVAILABLE if status in (502, 503, 504) else ExitCode.FAILURE
         raise Failed(f"{lock}: {_message(body) or f'{url} returned {status}'}", code)
     if status == 200 and outcome is None and not REPORT.search(text):
-        raise Failed(f"{url} did not return a check report. Verify the hub's URL.", UNAVAILABLE)
+        raise Failed(
+            f"{url} did not return a check report. Verify the hub's URL.", ExitCode.UNAVAILABLE
+        )
     terminal = sys.stdout.isatty()
     if terminal:
         text = for_terminal(text, lines=True) if format == "text" else json_for_terminal(text)
     click.echo(text.rstrip("\n"))
     if status == 422:
-        raise SystemExit(FOUND)
+        raise SystemExit(ExitCode.INVALID)
     if incomplete:
-        raise Failed(f"the check is incomplete: {ADVICE[status]}", UNAVAILABLE)
+        raise Failed(f"the check is incomplete: {ADVICE[status]}", ExitCode.UNAVAILABLE)
 
 
 def _source_path(lock: Path) -> str:

@@ -6,6 +6,7 @@ from typing import BinaryIO
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup
@@ -56,7 +57,7 @@ def delete(options: Options, organization: str, name: str, as_json: bool, consen
     """Delete a policy."""
     there = options.request("GET", f"/orgs/{quote_segment(organization)}/policies")
     if not any(row["name"] == name for row in there):
-        raise Failed(f"{organization} has no policy {name}", 3)
+        raise Failed(f"{organization} has no policy {name}", ExitCode.NOT_FOUND)
     if not consent.confirm(f"the policy {name} of {organization}", as_json):
         return
     value = options.request(

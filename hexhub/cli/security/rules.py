@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
@@ -200,9 +201,9 @@ def rules_remove(options: Options, rule: str, repository: str, as_json: bool) ->
     try:
         value = options.request("POST", "/rules/remove", body=body)
     except Failed as error:
-        if error.exit_code != 3:
+        if error.exit_code != ExitCode.NOT_FOUND:
             raise
-        raise Failed(f"{error}; `hexhub rules list` shows the names", 3) from None
+        raise Failed(f"{error}; `hexhub rules list` shows the names", ExitCode.NOT_FOUND) from None
     show(value, as_json, f"Removed rule '{display_name(rule)}'{_of(repository)}")
 
 
@@ -281,7 +282,7 @@ def rules_test(
                 )
             )
         except Failed as error:
-            if error.exit_code != 3:
+            if error.exit_code != ExitCode.NOT_FOUND:
                 raise
             other.append((each.repository, each.name, each.version, "not from this hub"))
     rows = [(row["repository"], row["name"], row["version"], _verdict(row)) for row in value]
@@ -289,7 +290,7 @@ def rules_test(
     show(value, as_json, text)
     refused = sum(row["refused"] for row in value)
     if refused:
-        raise Failed(f"{refused} of {len(value)} releases would be refused", 5)
+        raise Failed(f"{refused} of {len(value)} releases would be refused", ExitCode.INVALID)
 
 
 def identify_releases(options: Options, file: LockFile) -> Sequence[lockfile.LockedRelease]:
@@ -324,7 +325,7 @@ def read_lock(path: str) -> LockFile:
             data = opened.read(2 * lockfile.SIZE_MAX + 1)
         return LockFile(path, data, lockfile.read(file.name, data))
     except (Malformed, OSError) as error:
-        raise Failed(f"{file}: {error}", 2) from None
+        raise Failed(f"{file}: {error}", ExitCode.USAGE) from None
 
 
 COMMANDS = (rules,)

@@ -7,14 +7,12 @@ from typing import Any
 
 import click
 
-from hexhub.cli.common.transport import EXIT_CODES
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.errors import Malformed
-
-INVALID = EXIT_CODES[422]
 
 
 @click.group("signing-key", cls=CommandGroup)
@@ -97,9 +95,13 @@ def _check_new_key(file: Path, pem: str, used: set[str]) -> None:
     try:
         key = key_format.load_private_key(pem.encode())
     except Malformed as error:
-        raise Failed(f"{file}: {str(error).removeprefix('signing key: ')}", INVALID) from None
+        raise Failed(
+            f"{file}: {str(error).removeprefix('signing key: ')}", ExitCode.INVALID
+        ) from None
     if key_format.fingerprint(key) in used:
-        raise Failed(f"{file}: the key was already used by this hub; supply a new key", INVALID)
+        raise Failed(
+            f"{file}: the key was already used by this hub; supply a new key", ExitCode.INVALID
+        )
 
 
 def _client_steps(value: dict[str, Any]) -> dict[str, Any]:

@@ -11,6 +11,7 @@ import click
 from aiohttp import ClientError
 
 from hexhub.cli.common import http_client
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.framework.package_access import PackageAccess, select_access
@@ -70,7 +71,9 @@ def verify(
     except Malformed as error:
         raise Failed(str(error)) from None
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
-        raise Failed(f"cannot reach {hub}: {str(error) or type(error).__name__}", 6) from None
+        raise Failed(
+            f"cannot reach {hub}: {str(error) or type(error).__name__}", ExitCode.UNAVAILABLE
+        ) from None
     built = found["built_from"] or "unknown (no provenance)"
     lines = [
         f"{name} {version} matches the signed registry of {hub}",

@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.diagnostics.checks_local import (
     check_certificate,
@@ -135,7 +136,7 @@ def config_reload(options: Options, as_json: bool) -> None:
     show(value, as_json, "\n".join(lines) or "nothing changed")
     warn_about_differences(value.get("differences", ()))
     if value["needs_restart"]:
-        raise Failed("some settings need a restart", 10)
+        raise Failed("some settings need a restart", ExitCode.PARTIAL)
 
 
 COMMANDS = (config,)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.node_files import Account, service_account
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.server.config import config
@@ -38,7 +39,7 @@ def init(options: Options, file: str | None, as_json: bool) -> None:
             path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
             private_files.create(path, example())
     except FileExistsError:
-        raise Failed(f"{path} already exists and was not changed", 5) from None
+        raise Failed(f"{path} already exists and was not changed", ExitCode.INVALID) from None
     except OSError as error:
         raise Failed(f"{path} cannot be written: {error.strerror}") from None
     show({"file": str(path.absolute())}, as_json, f"wrote {path}")

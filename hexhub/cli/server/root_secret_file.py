@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 from hexhub.config import Config, declared, service_paths, sources
 from hexhub.config.launch import Launch
@@ -67,5 +68,5 @@ def _refusal(path: Path, obstacle: str) -> Failed:
         f"nothing was changed: the root secret is in {path}, which {obstacle}. Move it to a "
         "regular file of its own and set SECRET_KEY_BASE_FILE, or use `hexhub secret rotate` "
         "and update the setting yourself",
-        5,
+        ExitCode.INVALID,
     )

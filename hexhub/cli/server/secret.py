@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.follow_ups import with_hub
@@ -42,7 +43,9 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     """
     new = input_files.read_text(to_file).strip()
     if len(new) < 32:
-        raise Failed(f"{to_file}: a SECRET_KEY_BASE must have at least 32 characters", 2)
+        raise Failed(
+            f"{to_file}: a SECRET_KEY_BASE must have at least 32 characters", ExitCode.USAGE
+        )
     options.local.confirm_target()
     config = options.local.own_config
     file = config.secret_file
@@ -53,10 +56,13 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
             "as SECRET_KEY_BASE. Generate a secret with `head -c 32 /dev/urandom | base64`"
         )
         if not in_file:
-            raise Failed(f"nothing was changed: {problem}", 2)
+            raise Failed(f"nothing was changed: {problem}", ExitCode.USAGE)
         warn(problem)  # the generated file may hold any text
     if in_file and not os.access(file.parent, os.W_OK):
-        raise Failed(f"nothing was changed, because {file} cannot be replaced: use sudo", 4)
+        raise Failed(
+            f"nothing was changed, because {file} cannot be replaced: use sudo",
+            ExitCode.PERMISSION_DENIED,
+        )
     if not yes:
         click.confirm(
             "Every node must be restarted with the new secret afterwards. Continue?", abort=True
@@ -85,7 +91,7 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
         raise Failed(
             "The secret was rotated, but some users are still signed in. "
             "Run this command again with the same file, before or after the restart.",
-            1,
+            ExitCode.FAILURE,
         )
 
 
@@ -115,7 +121,7 @@ def show_repair(value: dict[str, Any], as_json: bool) -> None:
         f"Re-encrypted {value['rewrapped']} value(s).{with_hub(describe_unreadable(value))}",
     )
     if value["unreadable"]:
-        raise Failed("some values cannot be decrypted", 1)
+        raise Failed("some values cannot be decrypted", ExitCode.FAILURE)
 
 
 def describe_unreadable(value: dict[str, Any]) -> str:

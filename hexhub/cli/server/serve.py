@@ -10,6 +10,7 @@ from functools import partial
 import click
 
 from hexhub import allocator
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.config import Config, service_paths
 from hexhub.errors import CannotStart
@@ -77,7 +78,7 @@ def serve(
             raise
         # A plain-text error line would break consumers of the JSON log.
         log.error("node failed to start", reason=str(error))
-        sys.exit(1)
+        sys.exit(ExitCode.FAILURE)
 
 
 def _read_config(options: Options) -> Config:

@@ -15,6 +15,7 @@ from pathlib import Path
 import click
 
 from hexhub.cli.common import node_files
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import load_launch
 from hexhub.cli.diagnostics.checks_local import check_extras
 from hexhub.cli.diagnostics.health import PATHS, wait_for_health
@@ -103,10 +104,12 @@ def install(
 def require_root(options: Options, action: str) -> None:
     """Raise Failed unless root runs the command, without options that select another node."""
     if os.geteuid() != 0:
-        raise Failed(f"{action} requires root: use sudo", 4)
+        raise Failed(f"{action} requires root: use sudo", ExitCode.PERMISSION_DENIED)
     if options.data_dir or options.config_file:
         advice = f"omit them, and put the settings in {service_paths.SETTINGS}"
-        raise Failed(f"--data-dir and --config do not apply to the service: {advice}", 2)
+        raise Failed(
+            f"--data-dir and --config do not apply to the service: {advice}", ExitCode.USAGE
+        )
 
 
 def _check_settings(settings: dict[str, str]) -> None:
@@ -121,7 +124,10 @@ def _check_settings(settings: dict[str, str]) -> None:
     check_extras(wanted)
     for folder in map(Path, generated.writable_directories(wanted)):
         if any(map(folder.is_relative_to, generated.HIDDEN)):
-            raise Failed(f"the unit hides {folder} from the service: use /srv or /var/backups", 2)
+            raise Failed(
+                f"the unit hides {folder} from the service: use /srv or /var/backups",
+                ExitCode.USAGE,
+            )
     _refuse_changes(settings, wanted, found)
 
 
@@ -134,7 +140,8 @@ def _refuse_changes(settings: dict[str, str], wanted: Config, found: systemd.Ser
             place = files[0] if source == "default" else source.removeprefix("file ")
             option = "--" + name.replace("_", "-")
             raise Failed(
-                f"{option} differs from the existing settings: omit it and edit {place}", 5
+                f"{option} differs from the existing settings: omit it and edit {place}",
+                ExitCode.INVALID,
             )
 
 
@@ -184,7 +191,7 @@ def _write_unit(program: str, writable: list[str]) -> None:
         raise Failed(
             f"{unit} has changes that would be lost ({names}): move them to a drop-in with "
             "`systemctl edit hexhub`, delete the unit, and repeat this command",
-            5,
+            ExitCode.INVALID,
         )
     unit.write_text(text, "utf-8")
     unit.chmod(0o644)
@@ -214,9 +221,13 @@ def _wait_until_started(options: Options) -> None:
             options, PATHS["live" if clustered else "ready"], START_TIMEOUT_S
         )
     except Failed as error:
-        raise Failed(f"the service did not start ({error}): {advice}", 6) from None
+        raise Failed(
+            f"the service did not start ({error}): {advice}", ExitCode.UNAVAILABLE
+        ) from None
     if status != 200:
-        raise Failed(f"the service is not ready: run `hexhub doctor`, and {advice}", 6)
+        raise Failed(
+            f"the service is not ready: run `hexhub doctor`, and {advice}", ExitCode.UNAVAILABLE
+        )
     if not clustered:
         options.request("GET", "/public-key")  # another program may have answered on the port
 

@@ -22,6 +22,7 @@ from typing import Any
 import click
 
 from cluster.files import rename_durably
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import load_launch
 from hexhub.cli.diagnostics.health import PATHS, RETRY_S, wait_for_health
 from hexhub.cli.framework import input_files
@@ -59,7 +60,7 @@ def rotate_secret(options: Options, to_file: Path | None, yes: bool, as_json: bo
     found = systemd.read_service()
     if found.problem or not service_paths.UNIT.exists():
         advice = "the service is not installed: use `hexhub secret rotate` for another node"
-        raise Failed(found.problem or advice, 3)
+        raise Failed(found.problem or advice, ExitCode.NOT_FOUND)
     config = load_launch(found.launch)
     node = Options(str(config.data_dir), None, hub="")
     folder = service_paths.SETTINGS
@@ -105,7 +106,9 @@ def _exclusive_access() -> Iterator[None]:
             fcntl.flock(unit, fcntl.LOCK_EX | fcntl.LOCK_NB)
             yield
     except BlockingIOError:
-        raise Failed("another rotation is running on this machine: wait for it", 5) from None
+        raise Failed(
+            "another rotation is running on this machine: wait for it", ExitCode.INVALID
+        ) from None
     except OSError as error:
         problem = f"cannot write {error.filename or 'a secret file'} ({error.strerror})"
         raise Failed(f"{problem}: correct this, and repeat the command") from None
@@ -117,13 +120,15 @@ def _read_new_secret(given: Path | None) -> str | None:
     for path in filter(None, (given, pending if pending.exists() else None)):
         if not SECRET.fullmatch(secret := input_files.read_text(path).strip()):
             problem = f"{path} must be one line of at least 32 Base64 characters"
-            raise Failed(f"nothing was changed: {problem}. Generate it with {GENERATE}", 2)
+            raise Failed(
+                f"nothing was changed: {problem}. Generate it with {GENERATE}", ExitCode.USAGE
+            )
         found.add(secret)
     if len(found) > 1:
         raise Failed(
             f"a rotation to another secret is unfinished: omit --to-file to finish it, or move "
             f"{pending} to a safe place if the hub refused that secret",
-            5,
+            ExitCode.INVALID,
         )
     return next(iter(found), None)
 
@@ -133,15 +138,20 @@ def _generate_secret(node: Options) -> str:
     status = _query(node, "/secret/status")
     if status is None:
         advice = "run `systemctl start hexhub`, and repeat this command"
-        raise Failed(f"nothing was changed, because the service does not respond: {advice}", 6)
+        raise Failed(
+            f"nothing was changed, because the service does not respond: {advice}",
+            ExitCode.UNAVAILABLE,
+        )
     if status["stale"]:
-        raise Failed("the root secret was already rotated: pass the new one with --to-file", 5)
+        raise Failed(
+            "the root secret was already rotated: pass the new one with --to-file", ExitCode.INVALID
+        )
     if _is_clustered(node):
         raise Failed(
             f"nothing was changed, because all members need the same secret: generate it with "
             f"{GENERATE}, copy it to every member, and run this command with --to-file on each in "
             "turn. See docs/operations/secret-rotation.md",
-            5,
+            ExitCode.INVALID,
         )
     return secrets.token_hex(32)
 
@@ -231,7 +241,9 @@ class _Rotation:
 
 def _unfinished(problem: str) -> Failed:
     advice = "see `journalctl -u hexhub`, and repeat this command"
-    return Failed(f"the rotation is unfinished, because the service {problem}: {advice}", 6)
+    return Failed(
+        f"the rotation is unfinished, because the service {problem}: {advice}", ExitCode.UNAVAILABLE
+    )
 
 
 def _main_process() -> str:
@@ -244,7 +256,7 @@ def _query(node: Options, path: str) -> Any:
     try:
         return node.request("GET", path)
     except Failed as error:
-        if error.exit_code != 6:
+        if error.exit_code != ExitCode.UNAVAILABLE:
             raise
         return None
 

@@ -8,6 +8,7 @@ import pytest
 from cluster import Member
 from hexhub import __version__
 from hexhub.cli import doctor
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.diagnostics import checks_cluster, checks_sso, checks_upgrade
 from hexhub.cli.framework.node import Failed, Options
@@ -108,7 +109,7 @@ async def test_an_outside_owner_is_an_action_only_at_the_full_level(node):
     ("check", "about", "error"),
     [
         ("check_withheld_names", "names", ConnectionFailed("timed out")),
-        ("check_organization_keys", "keys", Failed("no such route", doctor.NOT_FOUND)),
+        ("check_organization_keys", "keys", Failed("no such route", ExitCode.NOT_FOUND)),
     ],
 )
 async def test_an_incomplete_check_is_not_a_success(node, monkeypatch, check, about, error):
