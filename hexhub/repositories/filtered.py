@@ -13,7 +13,6 @@ from cachetools import LRUCache
 
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.blocked_memo import BlockedMemo, next_expiry
-from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import hosted_verdicts, registry
 from hexhub.domain.rules.release_rules import ALLOWED, Blocked, RuleSet, Verdict
 from hexhub.errors import NotFound
@@ -23,6 +22,7 @@ from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC, Package, Release
+from hexhub.single_flight import SingleFlight
 
 if TYPE_CHECKING:
     from cluster import Change, Store, View

@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING, TypeVar
 from cachetools import LRUCache
 
 from cluster import Change
-from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import registry
 from hexhub.domain.rules import policies
 from hexhub.errors import NotFound
@@ -29,6 +28,7 @@ from hexhub.repositories import SignedResource
 from hexhub.repositories.chunks import Chunks
 from hexhub.repositories.registry_key import RegistryKey, affects_key
 from hexhub.schema import PUBLIC, Package, Policy, Release
+from hexhub.single_flight import SingleFlight
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -25,6 +25,7 @@ from yarl import URL
 
 from hexhub.errors import NotFound
 from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, is_public, read
+from hexhub.single_flight import SingleFlight
 
 SIZE_MAX = 2_000_000
 ADDRESS_MAX = 2_000
@@ -93,7 +94,7 @@ class ImageProxy:
             ports=ports,
         )
         self._kept: LRUCache[str, _CacheEntry] = LRUCache(MEMORY_MAX, _weight)
-        self._fetching: dict[str, asyncio.Task[Picture | None]] = {}
+        self._fetching = SingleFlight[Picture | None]()
         self._slots = asyncio.Semaphore(CONCURRENCY)
 
     async def get(self, address: str) -> Picture:
@@ -111,14 +112,9 @@ class ImageProxy:
         """Fetch an image once for all concurrent callers. Fall back to `known` on failure."""
         if not self.enabled:
             return known
-        task = self._fetching.get(address)
-        if task is None:
-            if len(self._fetching) >= WAITING_MAX:
-                return known
-            task = asyncio.get_running_loop().create_task(self._fetch(address))
-            self._fetching[address] = task
-            task.add_done_callback(lambda _: self._fetching.pop(address))
-        found = await asyncio.shield(task)
+        if not self._fetching.is_running(address) and len(self._fetching.tasks()) >= WAITING_MAX:
+            return known
+        found = await self._fetching.run(address, lambda: self._fetch(address))
         good_for = CACHE_TTL if found else FAILURE_TTL
         found = found or known
         self._keep(address, _CacheEntry(found, self._now() + good_for))
@@ -155,7 +151,7 @@ class ImageProxy:
 
     async def close(self) -> None:
         """Cancel running image downloads and close the HTTP client."""
-        for task in self._fetching.values():
+        for task in self._fetching.tasks():
             task.cancel()
         await self._client.close()
 

@@ -10,7 +10,6 @@ from functools import partial
 
 from cachetools import LRUCache
 
-from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.operations.upstreams import UPSTREAMS_MAX
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.known_package import KnownPackage
@@ -31,6 +30,7 @@ from hexhub.repositories.hosted import OFF_LOOP_RELEASES, HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC
+from hexhub.single_flight import SingleFlight
 
 MEMO_MAX = 5000
 

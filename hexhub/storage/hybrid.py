@@ -10,6 +10,7 @@ from datetime import datetime
 import structlog
 
 from hexhub.errors import NotFound, StorageFull, StorageReadOnly
+from hexhub.single_flight import SingleFlight
 from hexhub.storage import Blob, Spooled, eviction
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk_reserve import DiskReserve
@@ -42,7 +43,7 @@ class HybridStorage:
         self._size = 0
         self._pinned: dict[bytes, int] = {}
         """Objects that may be the only copy. They do not count toward `size_max`."""
-        self._fetching: dict[bytes, asyncio.Task[None]] = {}
+        self._fetching = SingleFlight[None]()
         self._next_warning_at = 0.0
         self.hits = 0
         self.misses = 0
@@ -120,13 +121,8 @@ class HybridStorage:
 
     async def _open_uncached(self, checksum: bytes) -> Blob:
         """Fill the cache with one shared download. Read from the bucket if it does not fit."""
-        task = self._fetching.get(checksum)
-        if task is None:
-            task = asyncio.create_task(self._fetch(checksum))
-            self._fetching[checksum] = task
-            task.add_done_callback(lambda _: self._fetching.pop(checksum, None))
         try:
-            await asyncio.shield(task)
+            await self._fetching.run(checksum, lambda: self._fetch(checksum))
             return await self._local.open(checksum)
         except (StorageFull, NotFound):
             pass
@@ -214,8 +210,8 @@ class HybridStorage:
 
     async def close(self) -> None:
         """Cancel running downloads, and close the bucket and the local cache."""
-        for task in list(self._fetching.values()):
+        for task in self._fetching.tasks():
             task.cancel()
-        await asyncio.gather(*self._fetching.values(), return_exceptions=True)
+        await asyncio.gather(*self._fetching.tasks(), return_exceptions=True)
         await self.bucket.close()
         await self._local.close()

@@ -30,6 +30,7 @@ from cluster import ClusterError, Member, NoQuorum
 from hexhub.clock import Clock
 from hexhub.errors import HubError, Malformed, NotFound, StorageFull, Unavailable
 from hexhub.formats.crypto.checksum import sha256
+from hexhub.single_flight import SingleFlight
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.fetch_queue import FetchQueue
@@ -148,7 +149,7 @@ class PeerStorage:
         self._streams = streams
         self._me = me
         self._members = members
-        self._fetching: dict[bytes, asyncio.Task[bytes | None]] = {}
+        self._fetching = SingleFlight[bytes | None]()
         self._sending: set[asyncio.Task[bool]] = set()
         self._serving: set[asyncio.Task[object]] = set()
         self._closed = False
@@ -345,17 +346,7 @@ class PeerStorage:
 
     def _fetch_once(self, checksum: bytes) -> asyncio.Task[bytes | None]:
         """Return the running fetch of this object, or start one."""
-        task = self._fetching.get(checksum)
-        if task is None:
-            task = asyncio.create_task(self._fetch(checksum))
-            self._fetching[checksum] = task
-            task.add_done_callback(lambda done: self._fetched(checksum, done))
-        return task
-
-    def _fetched(self, checksum: bytes, task: asyncio.Task[bytes | None]) -> None:
-        self._fetching.pop(checksum, None)
-        if not task.cancelled():
-            task.exception()  # mark it as retrieved; every caller may have been canceled
+        return self._fetching.start(checksum, lambda: self._fetch(checksum))
 
     async def _fetch(self, checksum: bytes) -> bytes | None:
         """Fetch and store an object. Returns its content if the disk has no room for it."""
@@ -541,7 +532,7 @@ class PeerStorage:
     async def close(self) -> None:
         """Cancel transfers, and close the peer streams and the local storage."""
         self._closed = True
-        tasks = [*self._sending, *self._fetching.values(), *self._serving]
+        tasks = [*self._sending, *self._fetching.tasks(), *self._serving]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)

@@ -19,6 +19,7 @@ from typing import Literal, TypeAlias, get_args
 from cachetools import LRUCache
 
 from hexhub.errors import Malformed, NotFound, Unavailable
+from hexhub.single_flight import SingleFlight
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
@@ -67,7 +68,7 @@ class PackCache:
         self._written = size_max
         """Bytes written since the last eviction. The first write triggers one."""
         self._open: LRUCache[tuple[Kind, bytes], Pack] = LRUCache(OPEN_MAX)
-        self._unpacking: dict[tuple[Kind, bytes], asyncio.Task[Pack]] = {}
+        self._unpacking = SingleFlight[Pack]()
         self._refused: LRUCache[tuple[Kind, bytes], str] = LRUCache(REFUSED_MAX)
         """Errors of invalid archives. They are cached because archives are immutable."""
         self._git_loads = asyncio.Semaphore(GIT_LOADS_MAX)
@@ -92,18 +93,12 @@ class PackCache:
 
     def start_unpacking(self, kind: Kind, checksum: bytes) -> asyncio.Task[Pack]:
         """Start unpacking an archive in the background. Concurrent callers share one task."""
-        task = self._unpacking.get((kind, checksum))
-        if task is None:
-            task = asyncio.get_running_loop().create_task(self._open_or_unpack(kind, checksum))
-            self._unpacking[kind, checksum] = task
-            task.add_done_callback(lambda done: self._on_unpacked(kind, checksum, done))
-        return task
+        return self._unpacking.start((kind, checksum), lambda: self._open_and_cache(kind, checksum))
 
-    def _on_unpacked(self, kind: Kind, checksum: bytes, task: asyncio.Task[Pack]) -> None:
-        del self._unpacking[kind, checksum]
-        if task.cancelled() or task.exception() is not None:
-            return
-        self._open[kind, checksum] = task.result()
+    async def _open_and_cache(self, kind: Kind, checksum: bytes) -> Pack:
+        pack = await self._open_or_unpack(kind, checksum)
+        self._open[kind, checksum] = pack
+        return pack
 
     async def _open_or_unpack(self, kind: Kind, checksum: bytes) -> Pack:
         loop = asyncio.get_running_loop()
@@ -165,7 +160,7 @@ class PackCache:
 
     def close(self) -> None:
         """Close every pack."""
-        for task in self._unpacking.values():
+        for task in self._unpacking.tasks():
             task.cancel()
         self._open.clear()
 

@@ -17,11 +17,23 @@ class SingleFlight(Generic[T]):
 
     async def run(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Return the result of the running operation for `key`, or start `work`."""
+        return await asyncio.shield(self.start(key, work))
+
+    def start(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> asyncio.Task[T]:
+        """Return the running task for `key`, or a new task for `work`."""
         task = self._running.get(key)
         if task is None or task.done():
             task = self._running[key] = asyncio.get_running_loop().create_task(work())
             task.add_done_callback(lambda done: self._finished(key, done))
-        return await asyncio.shield(task)
+        return task
+
+    def is_running(self, key: Hashable) -> bool:
+        """Whether `start` would return a task that began earlier."""
+        return key in self._running and not self._running[key].done()
+
+    def tasks(self) -> list[asyncio.Task[T]]:
+        """Return the current task of every key."""
+        return list(self._running.values())
 
     def forget(self, key: Hashable) -> None:
         """Make later callers start a new run, because the input of the current one changed."""
