@@ -24,7 +24,7 @@ from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.accounts import anonymous_access
-from hexhub.domain.auth.tokens import Mint
+from hexhub.domain.auth.tokens import TokenInputs
 from hexhub.domain.operations import member_settings
 from hexhub.domain.publishing import admission
 from hexhub.domain.rules.package_sources import PackageSource
@@ -53,7 +53,7 @@ from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import PUBLIC
-from hexhub.search import Catalogue, DocsSearch
+from hexhub.search import DocsSearch, PackageCatalog
 from hexhub.storage import Storage
 from hexhub.storage.backlog import Backlogs
 from hexhub.storage.memory import SmallBlobs
@@ -225,7 +225,7 @@ class FileServices:
 class Search:
     """The search indexes of this node."""
 
-    packages: Catalogue
+    packages: PackageCatalog
     docs: DocsSearch
 
 
@@ -410,9 +410,11 @@ class Hub:
         """A new API key: 16 random bytes as 32 hex digits."""
         return secrets.token_hex(16)
 
-    def new_mint(self) -> Mint:
+    def new_mint(self) -> TokenInputs:
         """Return the signing key and fresh random values for an access and refresh token pair."""
-        return Mint(self.keys.token_key, secrets.token_urlsafe(16), secrets.token_urlsafe(16))
+        return TokenInputs(
+            self.keys.token_key, secrets.token_urlsafe(16), secrets.token_urlsafe(16)
+        )
 
     def new_token(self) -> str:
         """A new token for a link."""

@@ -81,7 +81,7 @@ from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import FormerUser, User, schema
-from hexhub.search import Catalogue, DocsSearch
+from hexhub.search import DocsSearch, PackageCatalog
 from hexhub.sites import (
     api,
     client_setup,
@@ -274,7 +274,7 @@ async def open_hub(
                 ),
                 migration=migration,
             ),
-            search=Search(packages=Catalogue(store, releases), docs=docs_search),
+            search=Search(packages=PackageCatalog(store, releases), docs=docs_search),
             auth=Authentication(
                 passwords=passwords,
                 attempts=FailedAttempts(enabled=not config.hex_test_mode),

@@ -36,7 +36,7 @@ ORIGINAL_INTERVAL_S = 10.0
 """The interval of the search for a running original, once its response is overdue."""
 
 
-class Report(msgspec.Struct, frozen=True):
+class HubAnnouncement(msgspec.Struct, frozen=True):
     """What a hub states to nodes of other clusters that have its secret."""
 
     is_in_use: bool = False
@@ -59,7 +59,7 @@ class StateWatcher:
         with self._hub.store.view() as view:
             is_in_use = self._state.is_active and not empty_node.is_blank(view)
             taken_over_at = copied_hubs.taken_over_at(view, self._state.cluster)
-        return msgspec.msgpack.encode(Report(is_in_use, taken_over_at))
+        return msgspec.msgpack.encode(HubAnnouncement(is_in_use, taken_over_at))
 
     def task(self) -> Task:
         """Return the task that repeats the check, and follows CLUSTER_JOIN."""
@@ -226,9 +226,9 @@ class StateWatcher:
             raise
 
 
-def _decode(other: OtherCluster) -> Report:
+def _decode(other: OtherCluster) -> HubAnnouncement:
     """A release before 0.5.0 sends no report."""
     try:
-        return msgspec.msgpack.decode(other.report, type=Report)
+        return msgspec.msgpack.decode(other.report, type=HubAnnouncement)
     except msgspec.DecodeError:
-        return Report()
+        return HubAnnouncement()

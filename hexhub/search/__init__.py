@@ -1,15 +1,15 @@
 """Package metadata search and full-text documentation search.
 
 Both are derived from tables and stored archives on each node, and can be rebuilt at any time.
-`Catalogue` builds its word index and sort orders on demand. `DocsSearch` indexes in the background
+`PackageCatalog` builds its word index and sort orders on demand. `DocsSearch` indexes in the background
 with SQLite FTS5, which ships with Python.
 """
 
 from __future__ import annotations
 
-from hexhub.search.catalogue import Catalogue, PackageSummary, PublishedRelease
+from hexhub.search.catalogue import PackageCatalog, PackageSummary, PublishedRelease
 from hexhub.search.docs import DocsSearch
 from hexhub.search.index import Hit
 from hexhub.search.query import Query
 
-__all__ = ["Catalogue", "DocsSearch", "Hit", "PackageSummary", "PublishedRelease", "Query"]
+__all__ = ["DocsSearch", "Hit", "PackageCatalog", "PackageSummary", "PublishedRelease", "Query"]

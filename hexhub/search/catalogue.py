@@ -85,7 +85,7 @@ class PackageSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.repository, self.name
 
 
-class Catalogue:
+class PackageCatalog:
     """Package summaries with their search indexes, sort orders and recent releases."""
 
     def __init__(self, store: Store, releases: ReleaseLists) -> None:

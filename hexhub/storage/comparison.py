@@ -47,7 +47,7 @@ class Progress(msgspec.Struct, kw_only=True):
     waiting_for: str | None = None
 
 
-class Report(msgspec.Struct, frozen=True, kw_only=True):
+class StorageReport(msgspec.Struct, frozen=True, kw_only=True):
     """A member's description of its storage."""
 
     session: str
@@ -65,14 +65,14 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True):
-    report: Report
+    report: StorageReport
     marker: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{32}\Z")] | None = None
     prepare: bool = False
     """Whether the receiver should open its second storage first."""
 
 
 class Response(msgspec.Struct, frozen=True, kw_only=True):
-    report: Report
+    report: StorageReport
     found: bool | None = None
 
 
@@ -80,7 +80,7 @@ class Response(msgspec.Struct, frozen=True, kw_only=True):
 class Peer:
     """The latest results for another member."""
 
-    report: Report
+    report: StorageReport
     same_bucket: bool | None = None
     responding: bool = True
 
@@ -93,7 +93,7 @@ class Subject(Protocol):
         """The bucket, if it is open as the primary or the second storage."""
         ...
 
-    def report(self) -> Report:
+    def report(self) -> StorageReport:
         """Describe this node's storage."""
         ...
 
@@ -150,7 +150,7 @@ class Comparison:
             if name in self.peers:
                 self.peers[name].responding = False
 
-    def _store(self, name: str, report: Report) -> Peer:
+    def _store(self, name: str, report: StorageReport) -> Peer:
         peer = self.peers.get(name)
         if peer is None or peer.report.session != report.session:
             peer = self.peers[name] = Peer(report)

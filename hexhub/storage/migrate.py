@@ -20,7 +20,7 @@ from hexhub.storage.spool import Spool
 
 
 @dataclass
-class Report:
+class MigrationReport:
     """The result of a run; sizes in bytes, `failed` by hex checksum with the reason."""
 
     wanted: int = 0
@@ -34,13 +34,13 @@ async def migrate(
     source: Storage,
     target: LocalStorage | S3Storage,
     spool: Spool,
-    progress: Callable[[Report], None],
+    progress: Callable[[MigrationReport], None],
     *,
     read_back: bool = True,
-) -> Report:
+) -> MigrationReport:
     """Copy all objects. A failure is recorded in the report and does not stop the run."""
     names = sorted([each async for each in source.names()])
-    report = Report(wanted=len(names))
+    report = MigrationReport(wanted=len(names))
     for checksum, size, _ in names:
         try:
             if await _is_present(source, target, checksum, size, verify=read_back):

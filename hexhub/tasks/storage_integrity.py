@@ -42,7 +42,7 @@ class Finding:
 
 
 @dataclass(slots=True)
-class Report:
+class IntegrityReport:
     """The progress of a verification, and finally its result."""
 
     total: int = 0
@@ -72,7 +72,7 @@ class StorageIntegrity:
         self.writable = True
         """The result of the last probe."""
 
-    async def verify(self, report: Report, *, deep: bool, repair: bool) -> None:
+    async def verify(self, report: IntegrityReport, *, deep: bool, repair: bool) -> None:
         """Check every referenced object. Raises Unavailable or OSError if the storage fails."""
         await self._discard_corrupt_cached(lambda _: deep, throttled=False)
         suspects = await self._scan(report, lambda _: deep, throttled=False)
@@ -91,7 +91,7 @@ class StorageIntegrity:
             return period > 0 and (hour - int.from_bytes(checksum[:4])) % period < elapsed
 
         await self._discard_corrupt_cached(is_due, throttled=True)
-        report = Report()
+        report = IntegrityReport()
         suspects = await self._scan(report, lambda each: hashes and is_due(each), throttled=True)
         await self._resolve(suspects, report, repair=True)
         self._scrubbed_hour = hour
@@ -106,7 +106,9 @@ class StorageIntegrity:
 
     async def repair_known(self) -> None:
         """Repair objects that a request or an earlier check found damaged."""
-        await self._resolve(_sample(self._damage.snapshot(), REPAIR_MAX), Report(), repair=True)
+        await self._resolve(
+            _sample(self._damage.snapshot(), REPAIR_MAX), IntegrityReport(), repair=True
+        )
 
     async def probe(self) -> None:
         """Update `writable`, and recheck a sample of the missing objects to detect recovery."""
@@ -119,7 +121,7 @@ class StorageIntegrity:
                 await self._backend.open(checksum)
 
     async def _scan(
-        self, report: Report, should_hash: Callable[[bytes], bool], *, throttled: bool
+        self, report: IntegrityReport, should_hash: Callable[[bytes], bool], *, throttled: bool
     ) -> set[bytes]:
         """Return the objects that appear damaged. One listing replaces a request per object."""
         unseen = await table_scans.referenced_objects(self._node.store, settle_s=0)
@@ -171,7 +173,9 @@ class StorageIntegrity:
             return "corrupt"
         return None
 
-    async def _resolve(self, suspects: set[bytes], report: Report, *, repair: bool) -> None:
+    async def _resolve(
+        self, suspects: set[bytes], report: IntegrityReport, *, repair: bool
+    ) -> None:
         """Confirm each suspect: it may have arrived, or lost its last reference, since the scan."""
         if not suspects:
             return

@@ -27,7 +27,7 @@ from hexhub.domain.operations import storage_migration
 from hexhub.domain.operations.storage_migration import Kind, Migration
 from hexhub.errors import HubError, NotFound, StateConflict, Unavailable
 from hexhub.schema import Setting
-from hexhub.storage.comparison import Progress, Report
+from hexhub.storage.comparison import Progress, StorageReport
 from hexhub.storage.damage import Damaged
 from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.pair import StoragePair
@@ -148,7 +148,7 @@ class StorageMigration:
             members=members,
         )
 
-    def _obstacle(self, reports: Mapping[str, Report], kind: Kind) -> str | None:
+    def _obstacle(self, reports: Mapping[str, StorageReport], kind: Kind) -> str | None:
         """Why not all members are known to use this kind of storage, or None.
 
         An unreachable replica is no obstacle: if it returns with other storage, it stops serving.
@@ -163,7 +163,7 @@ class StorageMigration:
             return f"restart {', '.join(others)} with {setting}"
         return next((each.problem for each in reports.values() if each.problem), None)
 
-    def _unprepared(self, reports: Mapping[str, Report]) -> str | None:
+    def _unprepared(self, reports: Mapping[str, StorageReport]) -> str | None:
         """Why a member could not write to both storages, or None."""
         me = self._node.settings.name
         if bare := sorted(name for name, each in reports.items() if not each.bucket):

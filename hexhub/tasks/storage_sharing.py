@@ -27,7 +27,7 @@ from hexhub.domain.operations.storage_migration import Migration
 from hexhub.errors import HubError, Unavailable
 from hexhub.schema import Setting
 from hexhub.storage import Spooled, Storage
-from hexhub.storage.comparison import FIRST_SCHEMA, Comparison, Peer, Progress, Report
+from hexhub.storage.comparison import FIRST_SCHEMA, Comparison, Peer, Progress, StorageReport
 from hexhub.storage.member import MemberBucket
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.pair import StoragePair
@@ -130,7 +130,7 @@ class StorageSharing:
         migration = self.migration
         return [self._member_status(each, migration) for each in self._neighbors()]
 
-    def reports(self) -> dict[str, Report]:
+    def reports(self) -> dict[str, StorageReport]:
         """The latest reports of this node and of the members that respond."""
         peers = {each.name: self._responding(each) for each in self._neighbors()}
         return {self._me: self.report()} | {name: p.report for name, p in peers.items() if p}
@@ -364,10 +364,10 @@ class StorageSharing:
         """The bucket, if it is open as the primary or the second storage."""
         return self.pair.bucket
 
-    def report(self) -> Report:
+    def report(self) -> StorageReport:
         """Describe this node's storage to another member."""
         problem = self.problem()
-        return Report(
+        return StorageReport(
             session=self._session,
             kind=self.pair.kind,
             bucket=self.pair.bucket_digest,

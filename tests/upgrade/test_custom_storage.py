@@ -10,7 +10,7 @@ from hexhub.errors import NotFound
 from hexhub.node import components
 from hexhub.storage import Storage
 from hexhub.storage.ownership import DeletionRefused
-from hexhub.tasks.storage_integrity import Report
+from hexhub.tasks.storage_integrity import IntegrityReport
 from tests.hexhub import hubs
 from tests.hexhub.packages import docs, package
 
@@ -114,7 +114,7 @@ async def test_damage_is_found_and_nothing_is_deleted(tmp_path, objects):
         objects[oak] = b"corrupt"
         del objects[elm]
 
-        report = Report()
+        report = IntegrityReport()
         await hub.hub.files.integrity.verify(report, deep=True, repair=False)
         found = {each.object: each.problem for each in report.damaged}
         assert found == {oak.hex(): "corrupt", elm.hex(): "missing"}

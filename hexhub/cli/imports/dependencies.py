@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import OWN, Source, SourceRelease
 from hexhub.cli.imports.target import Target
 from hexhub.schema import PUBLIC
 
 
 async def check_dependencies(
-    source: Source, target: Target, report: Report, name: str, releases: list[SourceRelease]
+    source: Source, target: Target, report: ImportReport, name: str, releases: list[SourceRelease]
 ) -> set[str]:
     """Return the dependencies inside the source that neither the source nor the hub has."""
     own = {key for each in releases for key, place in each.dependencies.items() if place == OWN}

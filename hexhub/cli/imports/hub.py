@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from hexhub.cli.imports import registry_index, source
 from hexhub.cli.imports.journal import Journal
-from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import (
     NO_DOCS,
     Account,
@@ -40,7 +40,7 @@ class HubSource:
     accounts: list[Account] | None = None
 
     def __init__(
-        self, client: SourceClient, scope: ImportScope, journal: Journal, report: Report
+        self, client: SourceClient, scope: ImportScope, journal: Journal, report: ImportReport
     ) -> None:
         self._report = report
         self._without_docs: set[str] = set()

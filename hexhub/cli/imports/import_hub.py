@@ -14,7 +14,7 @@ from hexhub.cli.framework import input_files
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options, as_json
 from hexhub.cli.imports.importing import dry_run, import_, repository_option, user_option
-from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.report import ImportReport
 from hexhub.errors import Malformed
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ def hub(
 
     place = _source_location(url, api_url, organization, _key(key_file))
     pem = None if pem_file is None else input_files.read_text(pem_file).encode()
-    report, target = Report(), Target(options, repository)
+    report, target = ImportReport(), Target(options, repository)
     journal = Journal(f"{place.tree} {place.api}")
 
     async def run() -> None:

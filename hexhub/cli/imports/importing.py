@@ -11,7 +11,7 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json
-from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.report import ImportReport
 
 
 @click.group("import", cls=CommandGroup)
@@ -50,7 +50,7 @@ def static(
     from hexhub.cli.imports.static import open_static
     from hexhub.cli.imports.target import Target
 
-    report, target = Report(), Target(options, repository)
+    report, target = ImportReport(), Target(options, repository)
     source = open_static(folder, report)
     asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
     report.finish(as_json=as_json, dry_run=dry_run)
@@ -74,7 +74,7 @@ def phoenix(
     from hexhub.cli.imports.pipeline import Pipeline
     from hexhub.cli.imports.target import Target
 
-    report, target = Report(), Target(options, repository)
+    report, target = ImportReport(), Target(options, repository)
     try:
         with open_tar(file) as archive:
             source = PhoenixBackup(archive, report)

@@ -12,7 +12,7 @@ from typing import Any
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import source
-from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease, Unverifiable
 from hexhub.schema import PUBLIC
 
@@ -24,7 +24,7 @@ class PhoenixBackup:
 
     has_docs = True
 
-    def __init__(self, archive: tarfile.TarFile, report: Report) -> None:
+    def __init__(self, archive: tarfile.TarFile, report: ImportReport) -> None:
         self._archive = archive
         self._members = {info.name.removeprefix("./"): info for info in archive if info.isreg()}
         if "header.json" in self._members:
@@ -57,7 +57,7 @@ class PhoenixBackup:
                 self._files[folder, name, version] = member
                 self._listed[name].setdefault(version, {})
 
-    def warn_about_private_packages(self, report: Report) -> None:
+    def warn_about_private_packages(self, report: ImportReport) -> None:
         """Name the packages that an import into the public repository discloses."""
         for row in self._rows("packages/metadata.json"):
             if row.get("private"):

@@ -18,7 +18,7 @@ from hexhub.cli.imports import comparison
 from hexhub.cli.imports.comparison import Difference, Expected
 from hexhub.cli.imports.dependencies import check_dependencies
 from hexhub.cli.imports.preview import Preview
-from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import (
     NO_DOCS,
     OWN,
@@ -52,7 +52,7 @@ class Pipeline:
     """One run. A rejected item does not stop the others."""
 
     def __init__(
-        self, source: Source, target: Target, report: Report, *, user: str, dry_run: bool
+        self, source: Source, target: Target, report: ImportReport, *, user: str, dry_run: bool
     ) -> None:
         self._source, self._target, self._report = source, target, report
         self._user, self._dry_run = user, dry_run

@@ -13,7 +13,7 @@ STATES = {"there": "already on the hub", "left out": "not imported, because they
 
 
 @dataclass
-class Report:
+class ImportReport:
     """Each dictionary has the reasons by item. Only warnings leave the exit code at 0."""
 
     counts: Counter[str] = field(default_factory=Counter)

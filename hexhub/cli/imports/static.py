@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import registry_index, source
-from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import signing_key
@@ -21,7 +21,7 @@ from hexhub.formats.repository import envelope, registry
 REGISTRY_FILES = ("packages", "names", "versions", "public_key")
 
 
-def open_static(folder: Path, report: Report) -> source.Source:
+def open_static(folder: Path, report: ImportReport) -> source.Source:
     """Return the source for a directory. Raises Failed."""
     if not (folder / "tarballs").is_dir():
         raise Failed(f"{folder} has no tarballs/: it is not a static registry", ExitCode.USAGE)
@@ -121,7 +121,7 @@ class TarballDirectory(_Directory):
 class StaticRegistry(_Directory):
     """A signed registry. Without its public key, it is used and reported as unverified."""
 
-    def __init__(self, folder: Path, report: Report) -> None:
+    def __init__(self, folder: Path, report: ImportReport) -> None:
         super().__init__(folder)
         self._report = report
         self._key = self._load_key()

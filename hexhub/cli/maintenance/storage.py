@@ -201,14 +201,14 @@ def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> Non
 async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]:
     from hexhub.node import components
     from hexhub.storage.local import LocalStorage, is_read_only
-    from hexhub.storage.migrate import Report, migrate
+    from hexhub.storage.migrate import MigrationReport, migrate
     from hexhub.storage.s3 import S3Storage
     from hexhub.storage.spool import Spool
 
     config = options.config
     bar = Progress("objects")
 
-    def progress(report: Report) -> None:
+    def progress(report: MigrationReport) -> None:
         done = report.there + report.copied + len(report.failed)
         bar.show(done, report.wanted, f", {report.copied_bytes} bytes copied")
 

@@ -44,7 +44,7 @@ class Ownership:
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class OffboardingReport:
     """The invitations, approvals and password links that were canceled, and the grants that still work."""
 
     invitations: tuple[str, ...] = ()
@@ -92,7 +92,7 @@ def remaining_ownerships(view: View, username: str, organization: str) -> tuple[
 
 def offboard(
     tx: Transaction, origin: Origin, username: str, now: datetime, organization: str | None = None
-) -> Report:
+) -> OffboardingReport:
     """Apply `grant_kinds` to a user's grants, and cancel approvals, in one organization or all.
 
     Grants that keep working are returned and emailed to the administrators. Call this after the
@@ -112,7 +112,7 @@ def offboard(
         reported = {row.organization for row in left if row.ended_at == now}
         names = [*sorted((members | created.keys()) - reported - {HUB}), HUB]
     reports = [_offboard_from(tx, origin, username, n, created.get(n, []), now) for n in names]
-    return Report(
+    return OffboardingReport(
         tuple(each for report in reports for each in report.invitations),
         tuple(each for report in reports for each in report.approvals),
         tuple(each for report in reports for each in report.remaining),
@@ -128,20 +128,20 @@ def _offboard_from(
     organization: str,
     created: list[Entry],
     now: datetime,
-) -> Report:
+) -> OffboardingReport:
     canceled = [entry.row for entry in created if entry.on_offboarding is CANCELED]
     canceled += _received_invitations(tx, username, organization)
     for row in canceled:
         tx.delete(row)
     invitations = {(r.organization, r.address): r for r in canceled if isinstance(r, Invitation)}
-    report = Report(
+    report = OffboardingReport(
         tuple(address for _, address in sorted(invitations)),
         _cancel_approvals(tx, username, organization),
         tuple(entry.grant for entry in created if _keeps_working(entry)),
         tuple(row.username for row in canceled if isinstance(row, Link)),
         remaining_ownerships(tx, username, organization) if organization else (),
     )
-    if report != Report():
+    if report != OffboardingReport():
         _announce(tx, origin, username, organization, report, now)
     return report
 
@@ -153,7 +153,12 @@ def _keeps_working(entry: Entry) -> bool:
 
 
 def _announce(
-    tx: Transaction, origin: Origin, username: str, organization: str, report: Report, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    username: str,
+    organization: str,
+    report: OffboardingReport,
+    now: datetime,
 ) -> None:
     listed = _truncate([grant.label for grant in report.remaining])
     owned = _truncate([each.package for each in report.ownerships])

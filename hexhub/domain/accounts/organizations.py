@@ -215,7 +215,7 @@ def is_only_administrator(view: View, member: Membership) -> bool:
 
 def remove_member(
     tx: Transaction, origin: Origin, name: str, who: str, now: datetime
-) -> offboarding.Report:
+) -> offboarding.OffboardingReport:
     """Remove and offboard a member. The report lists their grants that still work.
 
     The member loses ownership of the private packages. Their keys and tokens lose access
@@ -233,11 +233,13 @@ def remove_member(
     member = tx.get(Membership, name, user.username)
     if member is not None and tx.get(GroupRole, name, user.username) is not None:
         _remove_manual_role(tx, origin, organization, user, member, now)
-        return offboarding.Report(not_removed=group_advice.still_member(user.username, name))
+        return offboarding.OffboardingReport(
+            not_removed=group_advice.still_member(user.username, name)
+        )
     if (former := tx.get(FormerMember, name, user.username)) is not None:
         tx.delete(former)
         revoke_access(tx, origin, user.username, name, now)
-        return offboarding.Report(
+        return offboarding.OffboardingReport(
             ownerships=offboarding.remaining_ownerships(tx, user.username, name)
         )
     if _has_one_member(tx, name, user.username):
@@ -252,7 +254,7 @@ def remove_member(
     return offboarding.offboard(tx, origin, user.username, now, name)
 
 
-def _report_non_member(view: View, name: str, who: str) -> offboarding.Report:
+def _report_non_member(view: View, name: str, who: str) -> offboarding.OffboardingReport:
     if view.get(ExpectedMember, name, who.lower()) is not None:
         reason = (
             f"{who} is a pending member of {name}. "
@@ -262,7 +264,7 @@ def _report_non_member(view: View, name: str, who: str) -> offboarding.Report:
         reason = f"no member of {name} has the public email address {who}. Use the username."
     else:
         reason = f"{who} is not a member of {name}."
-    return offboarding.Report(not_removed=f"No member was removed: {reason}")
+    return offboarding.OffboardingReport(not_removed=f"No member was removed: {reason}")
 
 
 def _has_one_member(view: View, name: str, near: str) -> bool:

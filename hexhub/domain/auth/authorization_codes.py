@@ -13,7 +13,7 @@ import msgspec
 from cluster import Transaction
 from hexhub.domain.accounts import sessions
 from hexhub.domain.auth import tokens
-from hexhub.domain.auth.tokens import IssuedTokens, Mint
+from hexhub.domain.auth.tokens import IssuedTokens, TokenInputs
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import OauthRefused
 from hexhub.schema import AuthorizationCode, OauthClient, Session, User
@@ -52,7 +52,7 @@ def create(
 def redeem(
     tx: Transaction,
     origin: Origin,
-    mint: Mint,
+    mint: TokenInputs,
     client: OauthClient,
     code_hash: str,
     redirect_uri: object,

@@ -14,7 +14,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.accounts import scopes, sessions, users
 from hexhub.domain.auth import key_permissions, tokens
-from hexhub.domain.auth.tokens import IssuedTokens, Mint
+from hexhub.domain.auth.tokens import IssuedTokens, TokenInputs
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound, OauthRefused
 from hexhub.schema import DeviceCode, OauthClient, Session, Token
@@ -126,7 +126,7 @@ def deny(tx: Transaction, user_code: object, username: str, now: datetime) -> De
 
 
 def poll(
-    tx: Transaction, mint: Mint, client: OauthClient, code_hash: str | None, now: datetime
+    tx: Transaction, mint: TokenInputs, client: OauthClient, code_hash: str | None, now: datetime
 ) -> IssuedTokens:
     """Issue tokens for an approved code. A repeated poll revokes the previous pair.
 

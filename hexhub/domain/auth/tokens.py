@@ -28,7 +28,7 @@ SHOWN_MAX = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Mint:
+class TokenInputs:
     """The inputs for issuing tokens: the signing key and two new IDs."""
 
     key: TokenKey
@@ -47,7 +47,7 @@ class IssuedTokens:
 
 def issue(
     tx: Transaction,
-    mint: Mint,
+    mint: TokenInputs,
     client: OauthClient,
     session: Session,
     granted: tuple[str, ...],
@@ -80,7 +80,7 @@ def issue(
 
 
 def refresh(
-    tx: Transaction, mint: Mint, client: OauthClient, presented: str, now: datetime
+    tx: Transaction, mint: TokenInputs, client: OauthClient, presented: str, now: datetime
 ) -> IssuedTokens:
     """Exchange a refresh token for a new pair, and revoke the old pair. Raises OauthRefused."""
     try:
@@ -101,7 +101,7 @@ def refresh(
 
 def exchange(
     tx: Transaction,
-    mint: Mint,
+    mint: TokenInputs,
     client: OauthClient,
     lookup: str,
     wanted: tuple[str, ...],
@@ -117,7 +117,12 @@ def exchange(
 
 
 def exchange_offline(
-    view: View, mint: Mint, client: OauthClient, lookup: str, wanted: tuple[str, ...], now: datetime
+    view: View,
+    mint: TokenInputs,
+    client: OauthClient,
+    lookup: str,
+    wanted: tuple[str, ...],
+    now: datetime,
 ) -> IssuedTokens | None:
     """Exchange an API key without a write. Returns None if the token would need a stored row."""
     if not offline_tokens.allows(wanted) or not cluster_version.all_members_run(view, "0.3.0"):
@@ -130,13 +135,18 @@ def exchange_offline(
     )
 
 
-def _sign_access_token(mint: Mint, row: Token, now: datetime) -> IssuedTokens:
+def _sign_access_token(mint: TokenInputs, row: Token, now: datetime) -> IssuedTokens:
     access = mint.key.sign(Claims(row.owner, row.jti, row.scopes, row.expires_at), now)
     return IssuedTokens(access, None, row)
 
 
 def _row_for_key(
-    view: View, mint: Mint, client: OauthClient, lookup: str, wanted: tuple[str, ...], now: datetime
+    view: View,
+    mint: TokenInputs,
+    client: OauthClient,
+    lookup: str,
+    wanted: tuple[str, ...],
+    now: datetime,
 ) -> Token:
     source = principals.of_key(view, job_keys.rows_of_secret(view, lookup), now)
     if source is None or source.key is None:

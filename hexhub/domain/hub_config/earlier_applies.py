@@ -13,7 +13,7 @@ from cluster import Transaction, View
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config.config_items import KINDS, Parts
-from hexhub.domain.hub_config.webhooks_items import Box
+from hexhub.domain.hub_config.webhooks_items import SecretCipher
 from hexhub.errors import StateConflict
 from hexhub.schema import SetUpChange, SetUpPart, User
 
@@ -26,7 +26,7 @@ def in_progress(view: View) -> SetUpChange | None:
     return next(view.scan(SetUpChange), None)
 
 
-def read(view: View, row: SetUpChange, box: Box) -> dict[str, Parts]:
+def read(view: View, row: SetUpChange, box: SecretCipher) -> dict[str, Parts]:
     """Decrypt and decode its configuration. Raises Malformed."""
     wanted: dict[str, Parts] = {kind.word: {} for kind in KINDS}
     for part in view.scan(SetUpPart, row.id):

@@ -25,7 +25,7 @@ from hexhub.domain.hub_config.config_items import ALLOWED_NAME, KINDS, REMOVED_I
 from hexhub.domain.hub_config.member_entries import Members
 from hexhub.domain.hub_config.steps import Change, CurrentItems, Prune, Put, Step
 from hexhub.domain.hub_config.upstream_items import UPSTREAM
-from hexhub.domain.hub_config.webhooks_items import HOOK, Box
+from hexhub.domain.hub_config.webhooks_items import HOOK, SecretCipher
 from hexhub.domain.operations import sources
 from hexhub.domain.rules import release_rules
 from hexhub.domain.trusted_publishing.issuers import GITHUB
@@ -229,7 +229,7 @@ def apply(
     tx: Transaction,
     origin: Origin,
     wanted: dict[str, Parts],
-    box: Box,
+    box: SecretCipher,
     now: datetime,
     *,
     prune: bool,
@@ -253,7 +253,7 @@ def dry_run(
     tx: Transaction,
     origin: Origin,
     wanted: dict[str, Parts],
-    box: Box,
+    box: SecretCipher,
     now: datetime,
     *,
     prune: bool,
@@ -274,7 +274,7 @@ def _run(
     tx: Transaction,
     origin: Origin,
     wanted: dict[str, Parts],
-    box: Box,
+    box: SecretCipher,
     now: datetime,
     *,
     prune: bool,

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from cluster import View
-from hexhub.domain.hub_config.webhooks_items import CHANGED, Box, Name, missing_secret
+from hexhub.domain.hub_config.webhooks_items import CHANGED, Name, SecretCipher, missing_secret
 from hexhub.domain.operations import upstreams
 from hexhub.errors import Invalid, Malformed
 from hexhub.schema import NamedUpstream
@@ -40,7 +40,7 @@ def _key_source(name: str, given: dict[str, str]) -> dict[str, str]:
 
 
 def resolve_all(
-    view: View, wanted: dict[Name, Any], box: Box, now: datetime
+    view: View, wanted: dict[Name, Any], box: SecretCipher, now: datetime
 ) -> dict[Name, tuple[Any, NamedUpstream]]:
     """Resolve the wanted upstreams to their configuration values and rows. Raises Invalid."""
     rows = {row.name: row for row in view.scan(NamedUpstream)}
@@ -59,7 +59,7 @@ def resolve_all(
 
 
 def _resolve(
-    before: NamedUpstream | None, name: str, value: Any, box: Box, now: datetime
+    before: NamedUpstream | None, name: str, value: Any, box: SecretCipher, now: datetime
 ) -> NamedUpstream:
     """A stored key needs no value while its source and the URL are unchanged."""
     url, given = upstreams.parse_url(value["url"]), value.get("key")

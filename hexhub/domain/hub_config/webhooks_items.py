@@ -24,7 +24,7 @@ PLAIN = "url"
 CHANGED = {"value": "(another)"}
 
 
-class Box(Protocol):
+class SecretCipher(Protocol):
     """Encrypts, decrypts and generates the secrets of a configuration."""
 
     def seal(self, value: bytes, purpose: str = webhooks.PURPOSE) -> bytes:
@@ -70,7 +70,7 @@ def _variable(name: Name, *of: str) -> dict[str, str]:
 
 
 def resolve_all(
-    view: View, wanted: dict[Name, Any], box: Box, now: datetime
+    view: View, wanted: dict[Name, Any], box: SecretCipher, now: datetime
 ) -> dict[Name, tuple[Any, Hook]]:
     """Resolve the wanted webhooks to their configuration values and rows. Raises Invalid.
 
@@ -100,7 +100,7 @@ def _mark_changed(config: dict[str, Any], before: Hook, after: Hook) -> None:
         config["secret"] = config.get("secret", {}) | CHANGED
 
 
-def _resolve(before: Hook | None, name: Name, value: Any, box: Box, now: datetime) -> Hook:
+def _resolve(before: Hook | None, name: Name, value: Any, box: SecretCipher, now: datetime) -> Hook:
     if not NAME.fullmatch(name[1]):
         raise Invalid({"name": "must be at most 64 letters, digits, dots, dashes or underscores"})
     given = value["url"] if isinstance(value["url"], dict) else {PLAIN: value["url"]}
@@ -131,7 +131,12 @@ def _secret_source(given: Any, default: dict[str, str]) -> dict[str, str]:
 
 
 def _with_address(
-    row: Hook | None, name: Name, url: str | None, url_from: dict[str, str], box: Box, now: datetime
+    row: Hook | None,
+    name: Name,
+    url: str | None,
+    url_from: dict[str, str],
+    box: SecretCipher,
+    now: datetime,
 ) -> Hook:
     if url is None:
         if row is None or url_from != (row.url_from or _variable(name)):
@@ -158,7 +163,7 @@ def _with_address(
     )
 
 
-def _with_secret(row: Hook, key: bytes, box: Box, now: datetime) -> Hook:
+def _with_secret(row: Hook, key: bytes, box: SecretCipher, now: datetime) -> Hook:
     """Set the signing secret. The previous secret also signs for one day."""
     if not row.secrets:
         return msgspec.structs.replace(row, secrets=(box.seal(key),))

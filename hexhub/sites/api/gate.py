@@ -14,7 +14,7 @@ from hexhub.errors import BadRequest, Invalid
 from hexhub.http import parameters, responses
 from hexhub.http.call import Call
 from hexhub.sites.shared.projects import lock_reports, sarif
-from hexhub.sites.shared.projects.lock_reports import Report
+from hexhub.sites.shared.projects.lock_reports import LockReport
 
 FORMATS = ("json", "text", "sarif")
 PATH_SIZE_MAX = 500
@@ -59,7 +59,7 @@ def parse_options(call: Call) -> GateOptions:
 
 
 async def respond(
-    call: Call, options: GateOptions, report: Report, extra: dict[str, Any] | None = None
+    call: Call, options: GateOptions, report: LockReport, extra: dict[str, Any] | None = None
 ) -> Response:
     """Return a lock file report as a JSON, text or SARIF response.
 

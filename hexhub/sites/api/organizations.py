@@ -7,7 +7,7 @@ from aiohttp.web import StreamResponse
 from cluster import Transaction, View
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import organizations, permissions
-from hexhub.domain.accounts.offboarding import Report
+from hexhub.domain.accounts.offboarding import OffboardingReport
 from hexhub.domain.core.audit import Origin
 from hexhub.formats.configuration import group_advice
 from hexhub.http import responses
@@ -125,7 +125,7 @@ async def remove(call: Call) -> StreamResponse:
     """Remove a member and report their remaining grants. Any member may remove themselves."""
     name, who = call.path["organization"], call.path["who"]
 
-    def change(tx: Transaction, origin: Origin) -> Report:
+    def change(tx: Transaction, origin: Origin) -> OffboardingReport:
         leaves = origin.actor.user is not None and origin.actor.user.username == who
         permissions.require_access(tx, origin.actor, name, "read" if leaves else "admin")
         return organizations.remove_member(tx, origin, name, who, call.now)

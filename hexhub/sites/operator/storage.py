@@ -23,7 +23,7 @@ from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.operations import takeovers
 from hexhub.storage.ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
-from hexhub.tasks.storage_integrity import Report
+from hexhub.tasks.storage_integrity import IntegrityReport
 from hexhub.tasks.storage_migration import Status, StorageMigration
 
 GRACE_MIN_S = 3600
@@ -212,7 +212,7 @@ async def verify(call: Call, *, deep: bool, repair: bool) -> StreamResponse:
 
 
 async def _verification(hub: Hub, *, deep: bool, repair: bool) -> AsyncIterator[bytes]:
-    report = Report()
+    report = IntegrityReport()
     task = asyncio.create_task(hub.files.integrity.verify(report, deep=deep, repair=repair))
     try:
         while not task.done():

@@ -16,7 +16,7 @@ from hexhub.domain.core import audit
 from hexhub.formats.advisories import osv
 from hexhub.repositories.chunks import Chunk, Chunks
 from hexhub.schema import PUBLIC, Package, Release
-from hexhub.search.catalogue import Catalogue
+from hexhub.search.catalogue import PackageCatalog
 from tests.hexhub import hubs
 from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub
@@ -147,7 +147,7 @@ async def test_a_catalogue_from_the_file_is_the_same(
         await publish(mara, name, "1.0.0")
     found = []
     for run in range(2):
-        catalogue = Catalogue(hub.hub.store, hub.hub.releases)
+        catalogue = PackageCatalog(hub.hub.store, hub.hub.releases)
         catalogue.persist_to(tmp_path / "catalogue")
         await catalogue.refresh(today)
         await catalogue.save()

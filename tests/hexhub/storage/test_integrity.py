@@ -237,7 +237,7 @@ async def test_scrub_repairs_from_the_upstream(pair):
     await pair.publish("oak", "1.1.0")
     await run_task(pair.hub, "storage_scrub")
     assert pair.hub.hub.storage.damaged == 0
-    report = storage_integrity.Report()
+    report = storage_integrity.IntegrityReport()
     await pair.hub.hub.files.integrity.verify(report, deep=True, repair=False)
     assert (report.checked, report.damaged) == (4, [])
 

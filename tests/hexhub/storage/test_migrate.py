@@ -13,7 +13,7 @@ from unittest.mock import patch
 import pytest
 
 from hexhub.storage.local import LocalStorage
-from hexhub.storage.migrate import Report, migrate
+from hexhub.storage.migrate import MigrationReport, migrate
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
 from tests.hexhub.cli.commands import run
@@ -31,7 +31,7 @@ async def local(tmp_path: Path) -> AsyncIterator[LocalStorage]:
     await storage.close()
 
 
-def ignore(report: Report) -> None:
+def ignore(report: MigrationReport) -> None:
     pass
 
 

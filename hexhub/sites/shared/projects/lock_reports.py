@@ -33,7 +33,7 @@ SUMMARY_MAX = 5
 
 
 @dataclass(frozen=True)
-class Report:
+class LockReport:
     """`file` is the kind of lock file."""
 
     file: str
@@ -81,7 +81,7 @@ class Report:
                 yield f"{name(each)} ({reason})"
 
 
-async def as_json(report: Report, threshold: str | None = None) -> dict[str, Any]:
+async def as_json(report: LockReport, threshold: str | None = None) -> dict[str, Any]:
     """The report for the API."""
     return {
         "file": report.file,
@@ -116,7 +116,7 @@ def acceptance_json(row: AcceptedAdvisory, now: datetime) -> dict[str, Any]:
     }
 
 
-def _not_checked_json(report: Report) -> Iterator[dict[str, Any]]:
+def _not_checked_json(report: LockReport) -> Iterator[dict[str, Any]]:
     for one in report.external:
         yield {
             "repository": None,
@@ -183,14 +183,14 @@ def describe(one: Finding) -> str:
     return f"{one.id}: {one.text}" if one.kind == "advisory" else one.text
 
 
-def failure_message(report: Report) -> str:
+def failure_message(report: LockReport) -> str:
     """The most severe findings in one line."""
     first, more = report.found[:SUMMARY_MAX], len(report.found) - SUMMARY_MAX
     named = "; ".join(f"{name(each)} ({each.worst}): {remedy(each)}" for each in first)
     return named + (f"; and {more} more" if more > 0 else "")
 
 
-def incomplete_message(report: Report) -> str:
+def incomplete_message(report: LockReport) -> str:
     """Why the check is incomplete."""
     if report.inaccessible:
         return (
@@ -211,7 +211,7 @@ def incomplete_message(report: Report) -> str:
     )
 
 
-def as_text(report: Report) -> str:
+def as_text(report: LockReport) -> str:
     """The report for a terminal or a CI log."""
     found, count = report.found, len(report.releases)
     skipped = sum(bool(each.not_checked) for each in report.releases)

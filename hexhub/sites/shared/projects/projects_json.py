@@ -12,7 +12,7 @@ from hexhub.formats.packages.version import Requirement
 from hexhub.hub import Hub
 from hexhub.schema import DayFindings, ProjectFindings, ProjectLock
 from hexhub.sites.shared.projects import lock_reports
-from hexhub.sites.shared.projects.lock_reports import Report
+from hexhub.sites.shared.projects.lock_reports import LockReport
 
 LEVELS = ("critical", "high", "medium", "low")
 TURN = 200
@@ -110,7 +110,7 @@ async def find_usages(
 
 
 async def serialize_details(
-    hub: Hub, lock: ProjectLock, report: Report, in_scope: Callable[[str], bool]
+    hub: Hub, lock: ProjectLock, report: LockReport, in_scope: Callable[[str], bool]
 ) -> dict[str, Any]:
     """Serialize a branch with its findings, lock file changes and history."""
     with hub.store.view() as view:

@@ -37,7 +37,7 @@ from hexhub.repositories import lock_upstreams
 from hexhub.schema import PUBLIC, Membership, Organization, ProjectLock, ProjectRelease
 from hexhub.sites.shared.catalog import visibility
 from hexhub.sites.shared.projects import projects_git
-from hexhub.sites.shared.projects.lock_reports import Report
+from hexhub.sites.shared.projects.lock_reports import LockReport
 
 WHOLE_HUB = "hub"
 """The repository name that clients use for this hub, unless an organization has that name."""
@@ -109,7 +109,7 @@ async def check(
     organization: str | None = None,
     project: str = "",
     third_party: frozenset[str] | None = None,
-) -> Report:
+) -> LockReport:
     """Check a lock file without storing it. Raises BadRequest, TooLarge, Unavailable."""
     in_scope = repository_scope(call.hub, call.viewer)
     with call.hub.store.view() as view:
@@ -119,7 +119,7 @@ async def check(
         lock.releases, in_scope, organization, project
     )
     checked = await _mark_inaccessible(call, lock.kind, checked, third_party)
-    return Report(lock.kind, checked, lock.external)
+    return LockReport(lock.kind, checked, lock.external)
 
 
 async def identify(
@@ -238,7 +238,7 @@ async def upload(
     project: str,
     ref: str,
     third_party: frozenset[str] | None = None,
-) -> tuple[ProjectLock, Report]:
+) -> tuple[ProjectLock, LockReport]:
     """Check a lock file and store it for a branch, whatever the outcome."""
     report = await check(call, data, path, organization, project, third_party)
     releases = [each.release for each in report.releases]
@@ -309,7 +309,7 @@ async def upload(
 
 
 async def _record_findings(
-    call: Call, lock: ProjectLock, report: Report, previous: Sequence[LockedRelease]
+    call: Call, lock: ProjectLock, report: LockReport, previous: Sequence[LockedRelease]
 ) -> None:
     """An upload can be the first check to see an advisory for a release that was already locked."""
     store, identity = call.hub.store, attrgetter("organization", "name", "version")
@@ -371,7 +371,7 @@ def _require_current(view: View, lock: ProjectLock) -> None:
         raise Unavailable("the lock file was just replaced; retry the request")
 
 
-async def recheck(call: Call, lock: ProjectLock) -> Report:
+async def recheck(call: Call, lock: ProjectLock) -> LockReport:
     """Check a stored lock file against current data. Raises Unavailable."""
     loaded = await load(call.hub, lock)
     checked = await visibility.lock_check(call).check(
@@ -386,7 +386,7 @@ async def recheck(call: Call, lock: ProjectLock) -> Report:
             else each
             for each in checked
         )
-    return Report(lock.file, checked, loaded.external)
+    return LockReport(lock.file, checked, loaded.external)
 
 
 def download(lock: ProjectLock, data: bytes) -> Response:

@@ -12,7 +12,7 @@ from hexhub.domain.projects.lock_findings import CheckedRelease, Finding
 from hexhub.formats.configuration.rule_names import display_name
 from hexhub.formats.text.control_characters import without_controls
 from hexhub.sites.shared.projects import lock_reports
-from hexhub.sites.shared.projects.lock_reports import Report
+from hexhub.sites.shared.projects.lock_reports import LockReport
 
 SECURITY_SEVERITY = {"critical": "9.5", "high": "8.0", "medium": "5.5", "low": "2.0"}
 """The middle of each CVSS range, which code scanning maps back to the severity."""
@@ -30,7 +30,7 @@ TITLES = {
 """These SARIF rules are shared between packages, so a title must not describe any one of them."""
 
 
-def render(report: Report, path: str, hub_url: str) -> bytes:
+def render(report: LockReport, path: str, hub_url: str) -> bytes:
     """Encode a lock file report as SARIF 2.1.0 JSON.
 
     `path` is the lock file's path in its source repository.
