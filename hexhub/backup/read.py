@@ -168,12 +168,14 @@ def walk(
     if header is None or manifest is None:
         raise InvalidBackup(f"{path} is truncated: it has no manifest")
     if manifest.members != seen:
-        wrong = {
+        mismatched = {
             name
             for name in {*seen, *manifest.members}
             if seen.get(name) != manifest.members.get(name)
         }
-        raise InvalidBackup(f"{path} was changed or is damaged: {', '.join(sorted(wrong)[:5])}")
+        raise InvalidBackup(
+            f"{path} was changed or is damaged: {', '.join(sorted(mismatched)[:5])}"
+        )
     return VerifiedBackup(header, manifest, secret, sum(member.size for member in seen.values()))
 
 

@@ -101,10 +101,10 @@ def is_interrupted(data_dir: Path) -> bool:
 
     Also removes the leftovers of a completed restore.
     """
-    made = data_dir / RESTORING
-    if made.exists() and _has_tables(data_dir):
-        shutil.rmtree(made)
-    return made.exists()
+    staging_dir = data_dir / RESTORING
+    if staging_dir.exists() and _has_tables(data_dir):
+        shutil.rmtree(staging_dir)
+    return staging_dir.exists()
 
 
 def check_empty(data_dir: Path) -> None:
@@ -119,11 +119,11 @@ def check_empty(data_dir: Path) -> None:
 def begin(data_dir: Path) -> Path:
     """Create the staging directory, which blocks node startup. Raises InvalidBackup."""
     check_empty(data_dir)
-    made = data_dir / RESTORING
-    shutil.rmtree(made, ignore_errors=True)
-    made.mkdir(parents=True, mode=0o700)
+    staging_dir = data_dir / RESTORING
+    shutil.rmtree(staging_dir, ignore_errors=True)
+    staging_dir.mkdir(parents=True, mode=0o700)
     sync_folder(data_dir)
-    return made
+    return staging_dir
 
 
 def _has_tables(data_dir: Path) -> bool:
@@ -138,29 +138,29 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     """
     header = backup.header
     read.verify_root_secret(header, old)
-    made = begin(target.data_dir)
+    staging_dir = begin(target.data_dir)
     backend = backend_of(target.storage)
     writes_shared = target.shared_storage and not header.tables_only
     claims = writes_shared and await ownership.is_unused(backend)
     if target.has_replaced_data and not target.shared_storage:
         await _protect_objects(backend, header)
-    checked = await backup.unpack(made, target.storage, progress)
+    checked = await backup.unpack(staging_dir, target.storage, progress)
     await asyncio.to_thread(
-        restore_tables, made / CLUSTER, made / TABLES.rstrip("/"), name=target.node
+        restore_tables, staging_dir / CLUSTER, staging_dir / TABLES.rstrip("/"), name=target.node
     )
-    cluster, sample = await _verify_and_rekey(made / CLUSTER, target, header, old)
+    cluster, sample = await _verify_and_rekey(staging_dir / CLUSTER, target, header, old)
     if header.tables_only:
         with contextlib.suppress(Unavailable):  # an outage of the bucket must not block a restore
             absent = await backend.missing(sample)
             checked = replace(checked, storage_incomplete=2 * len(absent) > len(sample))
-    copied_tables.mark(made / CLUSTER)
+    copied_tables.mark(staging_dir / CLUSTER)
     if claims and not await ownership.list_claims(backend):
         await ownership.write_claim(backend, ownership.Marker(cluster, target.node))
     with contextlib.suppress(FileNotFoundError):
         (target.data_dir / CLUSTER).rmdir()
-    (made / CLUSTER).rename(target.data_dir / CLUSTER)
+    (staging_dir / CLUSTER).rename(target.data_dir / CLUSTER)
     sync_folder(target.data_dir)
-    shutil.rmtree(made)
+    shutil.rmtree(staging_dir)
     sync_folder(target.data_dir)
     return checked
 
@@ -175,16 +175,16 @@ async def _protect_objects(backend: ownership.Backend, header: Header) -> None:
 
 
 async def _unpack(
-    path: Path, made: Path, storage: Storage, progress: Progress
+    path: Path, staging_dir: Path, storage: Storage, progress: Progress
 ) -> read.VerifiedBackup:
     loop = asyncio.get_running_loop()
-    (made / TABLES).mkdir()
+    (staging_dir / TABLES).mkdir()
 
     def take(name: str, pieces: Iterator[bytes]) -> None:
         if name.startswith(TABLES):
-            progress(_write(made / name, pieces).size)
+            progress(_write(staging_dir / name, pieces).size)
             return
-        spooled = _write(made / "object", pieces)
+        spooled = _write(staging_dir / "object", pieces)
         if spooled.checksum.hex() != name.removeprefix(OBJECTS):
             raise InvalidBackup(f"{path}: {name} does not match its checksum")
         asyncio.run_coroutine_threadsafe(storage.keep(spooled), loop).result()

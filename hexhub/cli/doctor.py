@@ -122,12 +122,12 @@ def check_organization_keys(options: Options) -> Iterator[Finding]:
     """Report organization keys that lost administrative access in an upgrade."""
     found = options.request("GET", "/keys/narrowed")
     for key in found:
-        said = (
+        message = (
             f"{key['name']} of {key['organization']} can no longer administer the organization, "
             "but was used for that directly or possibly through an access token"
         )
         fix = f"to restore access: {key['allow_again']}"
-        yield Finding("keys", "note", said, fix, "narrowed_keys")
+        yield Finding("keys", "note", message, fix, "narrowed_keys")
 
 
 def check_grants(options: Options) -> Iterator[Finding]:
@@ -157,30 +157,32 @@ def check_public_packages(options: Options) -> Iterator[Finding]:
     for row in rows:
         name = row["organization"]
         if row["rules"]:
-            said = (
+            message = (
                 f"since 0.5.0, the publishing rules of {name} ({', '.join(row['rules'])}) also "
                 f"apply to its public packages: {', '.join(row['packages'])}"
             )
-            yield Finding("packages", "note", said, f"to review them: hexhub org publishing {name}")
+            yield Finding(
+                "packages", "note", message, f"to review them: hexhub org publishing {name}"
+            )
         for owner in row["non_member_owners"]:
-            said = (
+            message = (
                 f"{owner['username']} is not a member of {name}, but can publish its package "
                 f"{owner['package']} as a direct owner"
             )
             fix = f"if unintended: {owner['command']}"
             action = "outside_owners" if owner["level"] == "full" else ""  # only these lost access
-            yield Finding("packages", "note", said, fix, action)
+            yield Finding("packages", "note", message, fix, action)
 
 
 def check_administrators(options: Options) -> Iterator[Finding]:
     """Report organizations, or the hub, whose administrators are all disabled or suspended."""
     found = options.request("GET", "/unattended")
     for row in found:
-        said = f"{row['name']} has no active administrator"
+        message = f"{row['name']} has no active administrator"
         give = f"hexhub org member add {row['name']} NAME --role admin"
         if row["hub"]:
             give = "hexhub user admin NAME"
-        yield Finding("administrators", "bad", said, f"hexhub user resume NAME, or {give}")
+        yield Finding("administrators", "bad", message, f"hexhub user resume NAME, or {give}")
 
 
 def check_withheld_names(options: Options) -> Iterator[Finding]:
@@ -193,21 +195,21 @@ def check_withheld_names(options: Options) -> Iterator[Finding]:
         yield Finding("names", "note", "not checked: the node runs a release before 0.5.0")
         return
     if names:
-        said = f"cached upstream packages are withheld, so builds that use them fail: {', '.join(names)}"
+        message = f"cached upstream packages are withheld, so builds that use them fail: {', '.join(names)}"
         fix = f"{SERVE_AGAIN}, or if that is intended, hexhub mirror evict NAME"
-        yield Finding("names", "note", said, fix, "withheld_packages")
+        yield Finding("names", "note", message, fix, "withheld_packages")
 
 
 def check_removed_names(options: Options) -> Iterator[Finding]:
     """Report removed packages whose names exist upstream, until an exception selects a package."""
     rows = options.request("GET", "/names/clashes")
     if count := sum(row.get("state", "hosted") != "hosted" for row in rows):
-        said = f"removed or reverted packages whose names exist upstream: {count}"
+        message = f"removed or reverted packages whose names exist upstream: {count}"
         fix = (
             "list them with hexhub package clashes, then run "
             "hexhub package allow REPOSITORY/NAME with --wins upstream or --wins own"
         )
-        yield Finding("name clashes", "note", said, fix, "removed_names")
+        yield Finding("name clashes", "note", message, fix, "removed_names")
 
 
 def check_rejected_files(options: Options) -> Iterator[Finding]:
@@ -220,7 +222,7 @@ def check_rejected_files(options: Options) -> Iterator[Finding]:
         yield Finding("mirror", "note", "not checked: the node runs a release before 0.5.0")
         return
     for row in rows[:REJECTED_SHOWN]:
-        said = (
+        message = (
             f"{row['path']} of {row['upstream']} has been rejected since {row['since'][:16]}: "
             f"{row['reason']}"
         )
@@ -231,7 +233,7 @@ def check_rejected_files(options: Options) -> Iterator[Finding]:
                 f"purge any caching proxy. The hub accepts the file at {row['accepted_at'][:16]} "
                 f"UTC, or immediately after hexhub mirror evict --path {row['path']}{upstream}"
             )
-        yield Finding("mirror", "bad", said, fix)
+        yield Finding("mirror", "bad", message, fix)
     if more := len(rows[REJECTED_SHOWN:]):
         yield Finding("mirror", "bad", f"{more} more files are rejected", "see the node's log")
 
@@ -283,13 +285,19 @@ def _check_name(finding: Finding) -> str:
 
 def _finding_text(finding: Finding) -> str:
     fix = f"\n      fix: {finding.fix}" if finding.fix and finding.level != "ok" else ""
-    return f"{LEVELS[finding.level]}  {_check_name(finding)}: {finding.said}{fix}"
+    return f"{LEVELS[finding.level]}  {_check_name(finding)}: {finding.message}{fix}"
 
 
 def _finding_json(finding: Finding) -> dict[str, str]:
     """`about` and `said` are the released names of `check` and `message`."""
-    released = {name: getattr(finding, name) for name in ("about", "level", "said", "fix")}
-    return {"check": _check_name(finding), "message": finding.said} | released
+    return {
+        "check": _check_name(finding),
+        "message": finding.message,
+        "about": finding.about,
+        "level": finding.level,
+        "said": finding.message,
+        "fix": finding.fix,
+    }
 
 
 @doctor.command("client")

@@ -142,14 +142,14 @@ class Memo(Generic[T]):
 
     def __init__(self, topics: TopicCounters) -> None:
         self._topics = topics
-        self._kept: LRUCache[tuple[Topic, str], tuple[Stamp, T]] = LRUCache(KEPT_MAX)
+        self._cache: LRUCache[tuple[Topic, str], tuple[Stamp, T]] = LRUCache(KEPT_MAX)
 
     def get(self, topic: Topic, variant: str, make: Callable[[], T]) -> T:
         """Return the cached value. If it is missing or stale, call `make` and cache the result."""
-        kept = self._kept.get((topic, variant))
-        if kept is not None and self._topics.is_current(kept[0]):
-            return kept[1]
+        cached = self._cache.get((topic, variant))
+        if cached is not None and self._topics.is_current(cached[0]):
+            return cached[1]
         stamp = self._topics.stamp(topic)
         value = make()
-        self._kept[topic, variant] = (stamp, value)
+        self._cache[topic, variant] = (stamp, value)
         return value

@@ -76,9 +76,9 @@ def issue_warning(call: Call) -> str | None:
         return None
     until = {name: int(call.now.timestamp() + seconds) for name, seconds in late.items()}
     if call.session is not None:
-        kept = "/".join(f"{name}~{end}" for name, end in until.items())
+        deadlines = "/".join(f"{name}~{end}" for name, end in until.items())
         call.headers["Set-Cookie"] = (
-            f"{COOKIE}={kept}; Path=/; Max-Age={COOKIE_MAX_AGE_S}; HttpOnly; SameSite=Lax"
+            f"{COOKIE}={deadlines}; Path=/; Max-Age={COOKIE_MAX_AGE_S}; HttpOnly; SameSite=Lax"
         )
     return _text(until)
 

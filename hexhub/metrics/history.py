@@ -22,7 +22,7 @@ SPAN_S = 3600.0
 class Sample:
     """Cumulative counters at one point in time.
 
-    `seconds` is the total duration of `timed` requests. `asked` counts mirror requests, and `hits`
+    `seconds` is the total duration of `timed` requests. `mirror_requests` counts mirror requests, and `hits`
     those served from the cache.
     """
 
@@ -31,7 +31,7 @@ class Sample:
     errors: float = 0.0
     seconds: float = 0.0
     timed: float = 0.0
-    asked: float = 0.0
+    mirror_requests: float = 0.0
     hits: float = 0.0
 
 
@@ -54,20 +54,23 @@ def sample(tallies: RequestStats, hub: Hub) -> Sample:
         errors += count if status >= 500 else 0
         seconds += times[-1]
     answers = hub.mirror.mirrored.answers if hub.mirror is not None else {}
-    asked = sum(answers.values())
-    hits = asked - answers.get("miss", 0)
-    return Sample(hub.clock.monotonic(), requests, errors, seconds, requests, asked, hits)
+    mirror_requests = sum(answers.values())
+    hits = mirror_requests - answers.get("miss", 0)
+    return Sample(hub.clock.monotonic(), requests, errors, seconds, requests, mirror_requests, hits)
 
 
 def rates_between(before: Sample, after: Sample) -> Rates:
     """Compute requests per second, errors per minute, mean latency and the cache hit ratio."""
     elapsed = max(after.at - before.at, 0.001)
-    timed, asked = after.timed - before.timed, after.asked - before.asked
+    timed, mirror_requests = (
+        after.timed - before.timed,
+        after.mirror_requests - before.mirror_requests,
+    )
     return Rates(
         rate=(after.requests - before.requests) / elapsed,
         errors=(after.errors - before.errors) / elapsed * 60,
         latency_ms=(after.seconds - before.seconds) / timed * 1000 if timed else None,
-        hits=(after.hits - before.hits) / asked if asked else None,
+        hits=(after.hits - before.hits) / mirror_requests if mirror_requests else None,
     )
 
 

@@ -261,8 +261,8 @@ async def _sums(hub: Hub) -> Counter[str]:
             private = "" if release.repository == PUBLIC else "private "
             sums[f"{private}bytes"] += release.size
             sums[f"{private}releases"] += 1
-    async for kept in table_scans.rows(hub.store, CachedFile, pause_s=0):
-        sums["kept"] += sum(row.size for row in kept)
+    async for cached_files in table_scans.rows(hub.store, CachedFile, pause_s=0):
+        sums["kept"] += sum(row.size for row in cached_files)
     async for mails in table_scans.rows(hub.store, Mail, pause_s=0):
         sums["mails"] += sum(mail.due is not None for mail in mails)
         sums["failed"] += sum(mail.due is None and bool(mail.error) for mail in mails)

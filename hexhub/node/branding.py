@@ -27,9 +27,9 @@ def read(config: Config) -> Branding:
         try:
             branding.logo = _logo(config.logo)
         except (OSError, ValueError) as error:
-            said = error.strerror if isinstance(error, OSError) else str(error)
+            reason = error.strerror if isinstance(error, OSError) else str(error)
             structlog.get_logger().warning(
-                "failed to load the logo", file=str(config.logo), reason=said
+                "failed to load the logo", file=str(config.logo), reason=reason
             )
     return branding
 

@@ -121,8 +121,8 @@ async def apply_if_needed(
     except (StateConflict, ClusterError):
         return None  # The next poll retries.
     except HubError as error:
-        said = _format_errors(error.errors) if isinstance(error, Invalid) else str(error)
-        _set_state(hub, f"refused: {said}", "bad")
+        reason = _format_errors(error.errors) if isinstance(error, Invalid) else str(error)
+        _set_state(hub, f"refused: {reason}", "bad")
         return None
     structlog.get_logger().info(
         "hub configuration applied", file=str(of.path), changes=len(changes)
@@ -146,8 +146,8 @@ def _state_of(view: View, file: AppliedFile) -> tuple[str, str]:
 
 def _format_errors(errors: Errors) -> str:
     return "; ".join(
-        f"{part}: {said if isinstance(said, str) else _format_errors(said)}"
-        for part, said in errors.items()
+        f"{part}: {message if isinstance(message, str) else _format_errors(message)}"
+        for part, message in errors.items()
     )
 
 

@@ -91,8 +91,8 @@ class StateWatcher:
         if state.evidence is not None and not self._has_ended(state.evidence):
             if state.is_copy and (successor := await self._find_successor()):
                 state.record(successor)
-            elif not node.superseded and (told := self._told_to_join()):
-                state.record(told)
+            elif not node.superseded and (evidence := self._told_to_join()):
+                state.record(evidence)
             return
         found = (
             await self._find_successor()
@@ -194,8 +194,8 @@ class StateWatcher:
         return self._evidence("setting", self._target)
 
     async def _find_existing_hub(self) -> Evidence | None:
-        if told := self._told_to_join():
-            return told
+        if evidence := self._told_to_join():
+            return evidence
         if self._has_listed_peers and self._may_have_lost_volume():
             for other in await self._hub.node.find_other_clusters(STARTUP_WAIT_S):
                 is_hub = other.members > 1 or _decode(other).is_in_use

@@ -321,20 +321,21 @@ def parse_logout(claims: Claims) -> Logout:
         raise BadToken("an ID token cannot be used for logout (nonce)")
     if claims.get("iat") is None:
         raise BadToken("the token has no issue time (iat)")
-    told = {name: claims.get(name) for name in ("sub", "sid", "jti")}
+    identifiers = {name: claims.get(name) for name in ("sub", "sid", "jti")}
     if any(
-        value is not None and (not isinstance(value, str) or not value) for value in told.values()
+        value is not None and (not isinstance(value, str) or not value)
+        for value in identifiers.values()
     ):
         raise BadToken("the token's sub, sid and jti must be non-empty strings")
-    if told["jti"] is None:
+    if identifiers["jti"] is None:
         raise BadToken("the token has no ID (jti)")
-    if told["sub"] is None and told["sid"] is None:
+    if identifiers["sub"] is None and identifiers["sid"] is None:
         raise BadToken("the token has no subject or session (sub or sid)")
     try:
         until = datetime.fromtimestamp(claims["exp"], UTC) + CLOCK_SKEW_MAX
     except (ValueError, OverflowError, OSError) as error:
         raise BadToken("the token's expiry is out of range (exp)") from error
-    return Logout(told["sub"], told["sid"], str(told["jti"]), until)
+    return Logout(identifiers["sub"], identifiers["sid"], str(identifiers["jti"]), until)
 
 
 def unverified_issuer(token: str) -> str:

@@ -137,17 +137,17 @@ class Chunks:
         Slow for a large registry. Safe on a thread, because it touches only the compression cache.
         """
         parts: list[tuple[bytes, bytes]] = []
-        kept: dict[tuple[str, str], _Run] = {}
+        current_runs: dict[tuple[str, str], _Run] = {}
         before = b""
         for start, joined in runs:
             run = self._compressed.get((path, start))
             if run is None or run.joined != joined or run.before != before:
                 run = _Run(joined, before, wire.deflate_part(joined, before))
-            kept[path, start] = run
+            current_runs[path, start] = run
             parts.append((joined, run.compressed))
             before = (before + joined)[-envelope.WINDOW :]
         others = {where: run for where, run in self._compressed.items() if where[0] != path}
-        self._compressed = others | kept
+        self._compressed = others | current_runs
         return wire.seal_parts(parts, wire.repository_part(self._repository), key)
 
 

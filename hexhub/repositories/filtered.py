@@ -57,8 +57,8 @@ class FilteredRepositories:
         if not ruled or path.startswith("policies/"):
             return await self._own.get(repository, path)
         source = (self._own.state(repository), self.rules.changes)
-        made = self._memo.get((repository, path), source, self.rules.now())
-        if made is None:
+        cached = self._memo.get((repository, path), source, self.rules.now())
+        if cached is None:
             rules = self.rules.for_repository(repository)
             make = partial(self._make, repository, path, rules, source)
             kind, _, name = path.partition("/")
@@ -67,8 +67,8 @@ class FilteredRepositories:
             else:
                 build = partial(self._own.run_in_thread, make)
                 built = await self._building.run((repository, path, source), build)
-            made = self._memo.put((repository, path), built)
-        return made.resource
+            cached = self._memo.put((repository, path), built)
+        return cached.resource
 
     async def blocked(self, repository: str, name: str) -> Blocked:
         """Return the releases that `packages/NAME` omits, with their reasons."""

@@ -93,17 +93,17 @@ class ImageProxy:
             allowed=allowed,
             ports=ports,
         )
-        self._kept: LRUCache[str, _CacheEntry] = LRUCache(MEMORY_MAX, _weight)
+        self._cache: LRUCache[str, _CacheEntry] = LRUCache(MEMORY_MAX, _weight)
         self._fetching = SingleFlight[Picture | None]()
         self._slots = asyncio.Semaphore(CONCURRENCY)
 
     async def get(self, address: str) -> Picture:
         """Return the image at a URL. Raises NotFound if it cannot be fetched."""
-        kept = self._kept.get(address)
-        if kept is None or kept.until <= self._now():
-            picture = await self._fetched(address, kept.picture if kept else None)
+        cached = self._cache.get(address)
+        if cached is None or cached.until <= self._now():
+            picture = await self._fetched(address, cached.picture if cached else None)
         else:
-            picture = kept.picture
+            picture = cached.picture
         if picture is None:
             raise NotFound("This image could not be fetched.")
         return picture
@@ -120,9 +120,9 @@ class ImageProxy:
         self._keep(address, _CacheEntry(found, self._now() + good_for))
         return found
 
-    def _keep(self, address: str, kept: _CacheEntry) -> None:
-        if _weight(kept) <= self._kept.maxsize:
-            self._kept[address] = kept
+    def _keep(self, address: str, entry: _CacheEntry) -> None:
+        if _weight(entry) <= self._cache.maxsize:
+            self._cache[address] = entry
 
     async def _fetch(self, address: str) -> Picture | None:
         try:
@@ -168,5 +168,5 @@ async def _picture(response: ClientResponse) -> Picture:
     return Picture(found, response.content_type, etag)
 
 
-def _weight(kept: _CacheEntry) -> int:
-    return 500 + (len(kept.picture.body) if kept.picture else 0)
+def _weight(entry: _CacheEntry) -> int:
+    return 500 + (len(entry.picture.body) if entry.picture else 0)

@@ -63,13 +63,13 @@ class MergedRepository:
             raise verdicts.error
         offered = await mirror.offline.installable(name)
         source = (known.revision, tuple(verdicts.blocked), offered, self._key.public.fingerprint)
-        made = self._memo.get(copy.row.path, source, mirror.now())
-        if made is None:
+        cached = self._memo.get(copy.row.path, source, mirror.now())
+        if cached is None:
             sign = partial(self._sign, copy, known, verdicts.blocked, offered, source)
-            made = await self._signing.run((copy.row.path, source), sign)
+            cached = await self._signing.run((copy.row.path, source), sign)
         if verdicts.until is not None:
             copy = replace(copy, deadline=verdicts.until)
-        return MergedFile(made.resource, copy if offered is None else offline.short_lived(copy))
+        return MergedFile(cached.resource, copy if offered is None else offline.short_lived(copy))
 
     async def _sign(
         self,
@@ -126,12 +126,12 @@ class MergedRepository:
             self._mirror.offline.revision,
             self._own.state(PUBLIC) if self._own else self._key.public.fingerprint,
         )
-        made = self._memo.get(path, source, self._mirror.now())
-        if made is None:
-            made = await self._signing.run(
+        cached = self._memo.get(path, source, self._mirror.now())
+        if cached is None:
+            cached = await self._signing.run(
                 (path, source), lambda: self._merge(path, entries, source)
             )
-        return MergedFile(made.resource, copy)
+        return MergedFile(cached.resource, copy)
 
     async def _merge(self, path: str, entries: ListEntries, source: tuple[object, ...]) -> Signed:
         entries = await self._mirror.offline.filter_index(path, entries)
@@ -140,7 +140,7 @@ class MergedRepository:
         with self._mirror.store.view() as view:
             yields = package_sources.yielded(view)
         rules = self._mirror.rules
-        kept = {name: entry for name, entry in ours.items() if name not in yields}
+        retained = {name: entry for name, entry in ours.items() if name not in yields}
 
         def build() -> SignedResource:
             merged = entries.to_dict()
@@ -148,7 +148,7 @@ class MergedRepository:
                 merged.pop(name, None)
             if rules.rules:
                 merged = rules.filter_index(path, merged)
-            merged |= kept
+            merged |= retained
             payload = wire.join((merged[name] for name in sorted(merged)), self._name)
             return signing.sign(payload, self._key.private)
 

@@ -104,7 +104,7 @@ class PackageCatalog:
         self._recent: Recent[PublishedRelease] | None = None
         self._found: LRUCache[SearchKey, list[PackageSummary]] = LRUCache(REMEMBERED_MAX)
         self._totals: dict[str, tuple[int, int, int]] = {}
-        self.made: dict[str, Any] = {}
+        self.derived_values: dict[str, Any] = {}
         """Cache for values that callers derive from all packages. Cleared on any change."""
         store.subscribe(self._changed)
 
@@ -163,7 +163,7 @@ class PackageCatalog:
         self, key: Name, before: PackageSummary | None, after: PackageSummary | None
     ) -> None:
         self._found.clear()
-        self.made.clear()
+        self.derived_values.clear()
         self._words.update(key, before.words if before else None, after.words if after else None)
         self._requiring.update(
             key, before.requires if before else (), after.requires if after else ()
@@ -191,13 +191,13 @@ class PackageCatalog:
         """The matching packages of these repositories, by relevance or by `sort`."""
         await self.refresh(today)
         wanted = frozenset(repositories)
-        asked = (wanted, query, sort)
-        found = self._found.get(asked)
+        cache_key = (wanted, query, sort)
+        found = self._found.get(cache_key)
         if found is None:
             found = self._find(wanted, query, sort)
             if query.owner is not None:
                 return found  # ownership changes do not invalidate the cache
-            self._found[asked] = found
+            self._found[cache_key] = found
         return found
 
     def _find(self, wanted: frozenset[str], query: Query, sort: str) -> list[PackageSummary]:

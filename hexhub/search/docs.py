@@ -215,8 +215,10 @@ class DocsSearch:
 
     async def _known(self, names: Iterable[Name]) -> dict[Name, str]:
         """Return the checksum of the indexed archive for each of these packages that has one."""
-        asked = [name for name in names if name in self._indexed]
-        return await self._run(lambda index: index.sources_of(asked)) if asked else {}
+        indexed_names = [name for name in names if name in self._indexed]
+        return (
+            await self._run(lambda index: index.sources_of(indexed_names)) if indexed_names else {}
+        )
 
     async def _update(self, name: Name, indexed_checksum: str | None) -> None:
         """Reindex a package if its newest archive is not the indexed one."""

@@ -92,9 +92,9 @@ class Recent(Generic[T]):
         """Replace the values `before` with `after`, retaining the newest RECENT_MAX."""
         oldest = None if self.complete or not self.values else self._moment(self.values[-1])
         gone = set(before)
-        kept = [each for each in self.values if each not in gone]
-        kept += [each for each in after if oldest is None or self._moment(each) >= oldest]
-        kept.sort(key=self._moment, reverse=True)
-        if len(kept) > RECENT_MAX:
+        retained = [each for each in self.values if each not in gone]
+        retained += [each for each in after if oldest is None or self._moment(each) >= oldest]
+        retained.sort(key=self._moment, reverse=True)
+        if len(retained) > RECENT_MAX:
             self.complete = False
-        self.values = kept[:RECENT_MAX]
+        self.values = retained[:RECENT_MAX]

@@ -11,21 +11,21 @@ class SmallBlobs:
     """Small objects by checksum; the least recently used ones are dropped first."""
 
     def __init__(self, size_max: int = MEMORY_MAX) -> None:
-        self._kept: LRUCache[bytes, bytes] = LRUCache(size_max, len)
+        self._cache: LRUCache[bytes, bytes] = LRUCache(size_max, len)
 
     def get(self, checksum: bytes) -> bytes | None:
         """Return the cached content of an object, or None."""
-        return self._kept.get(checksum)
+        return self._cache.get(checksum)
 
     def put(self, checksum: bytes, body: bytes) -> None:
         """Cache an object's content in memory, unless it is larger than the whole cache."""
-        if len(body) <= self._kept.maxsize:
-            self._kept[checksum] = body
+        if len(body) <= self._cache.maxsize:
+            self._cache[checksum] = body
 
     def checksums(self) -> list[bytes]:
         """Return the checksums of the cached objects."""
-        return list(self._kept)
+        return list(self._cache)
 
     def discard(self, checksum: bytes) -> None:
         """Evict an object, if it is cached."""
-        self._kept.pop(checksum, None)
+        self._cache.pop(checksum, None)

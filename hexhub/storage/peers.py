@@ -390,8 +390,8 @@ class PeerStorage:
 
         async def download(reader: FrameReader, writer: FrameWriter) -> bytes | None:
             nonlocal found
-            asked = Get(checksum, tracing.context_headers())
-            await _with_timeout(writer.write(msgspec.msgpack.encode(asked)))
+            request = Get(checksum, tracing.context_headers())
+            await _with_timeout(writer.write(msgspec.msgpack.encode(request)))
             if (size := await _receive_size(reader)) is None:
                 found = False  # raising here would discard the stream
                 return None

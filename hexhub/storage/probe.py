@@ -23,11 +23,11 @@ MARK = b"HexHub storage test object. Safe to delete.\n"
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One step; `wrong` is the error, None when it succeeded."""
+    """One step; `error` is the error, None when it succeeded."""
 
     name: str
     seconds: float
-    wrong: str | None = None
+    error: str | None = None
 
 
 async def probe(storage: Storage, spool: Spool) -> list[Step]:
@@ -64,16 +64,16 @@ async def _read(storage: Storage, checksum: bytes, body: bytes) -> None:
 
 async def _run_step(steps: list[Step], name: str, work: Awaitable[None]) -> bool:
     began = time.perf_counter()
-    wrong = None
+    error_message = None
     try:
         async with asyncio.timeout(STEP_S):
             await work
     except TimeoutError:
-        wrong = f"timed out after {STEP_S:.0f} seconds"
+        error_message = f"timed out after {STEP_S:.0f} seconds"
     except (HubError, ClusterError, OSError) as error:
-        wrong = _error_text(error)
-    steps.append(Step(name, time.perf_counter() - began, wrong))
-    return wrong is None
+        error_message = _error_text(error)
+    steps.append(Step(name, time.perf_counter() - began, error_message))
+    return error_message is None
 
 
 def _error_text(error: BaseException) -> str:

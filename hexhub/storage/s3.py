@@ -446,12 +446,12 @@ class S3Storage:
         """Delete objects not in `keep` and older than `older_than_s`. Return the count."""
         if not self.may_sweep(applied):
             return 0
-        kept = set(keep)
+        referenced = set(keep)
         oldest = datetime.now(UTC) - timedelta(seconds=older_than_s)  # noqa: TID251 - S3's clock
         stale = [
             checksum
             async for checksum, _, moment in self.names()
-            if checksum not in kept and moment < oldest
+            if checksum not in referenced and moment < oldest
         ]
         deleted = 0
         for start in range(0, len(stale), DELETE_BATCH_SIZE):
@@ -655,10 +655,10 @@ class S3Storage:
     def _encryption(self) -> dict[str, str]:
         if self._bucket.encryption == "none":
             return {}
-        asked = {"ServerSideEncryption": self._bucket.encryption}
+        parameters = {"ServerSideEncryption": self._bucket.encryption}
         if self._bucket.kms_key and self._bucket.encryption == "aws:kms":
-            asked["SSEKMSKeyId"] = self._bucket.kms_key
-        return asked
+            parameters["SSEKMSKeyId"] = self._bucket.kms_key
+        return parameters
 
 
 def _md5(body: bytes) -> str:

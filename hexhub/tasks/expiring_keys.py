@@ -22,11 +22,11 @@ async def send_reminders(store: Store, now: datetime) -> int:
     """Queue reminders for keys that expire within a week, and return the number of keys."""
     after, more, due = "", True, []
     with store.view() as view:
-        told = expiring_keys.notified_until(view, now)
+        notified_until = expiring_keys.notified_until(view, now)
     while more:
         with store.view() as view:
             rows = expiring_keys.next_batch(view, after, CHUNK)
-        due += [key for key in rows if expiring_keys.is_due(key, told, now)]
+        due += [key for key in rows if expiring_keys.is_due(key, notified_until, now)]
         more = len(rows) == CHUNK
         after = rows[-1].lookup if rows else ""
         await asyncio.sleep(0)

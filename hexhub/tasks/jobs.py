@@ -150,21 +150,21 @@ class Jobs:
         state = "failed"
         enclosing_job.set(progress)
         try:
-            said = await work(progress)
+            summary = await work(progress)
             state = "done"
         except asyncio.CancelledError:
-            state, said = "stopped", "Stopped before completion."
+            state, summary = "stopped", "Stopped before completion."
         except (HubError, ClusterError, OSError) as error:
-            said = str(error) or type(error).__name__
+            summary = str(error) or type(error).__name__
         except Exception:
             structlog.get_logger().exception("background job failed", kind=progress.job.kind)
-            said = "An unexpected error occurred. See the node's log."
+            summary = "An unexpected error occurred. See the node's log."
         finally:
             writing.cancel()
             await asyncio.gather(writing, return_exceptions=True)
         now = self._now()
         progress.job = msgspec.structs.replace(
-            progress.job, state=state, said=said, seen_at=now, ended_at=now
+            progress.job, state=state, said=summary, seen_at=now, ended_at=now
         )
         with suppress(TimeoutError):
             async with asyncio.timeout(FINAL_WRITE_TIMEOUT_S):

@@ -218,9 +218,9 @@ class WebhookSender:
 
     def _back_off(self, key: HookKey, outcome: Outcome) -> None:
         before = self._backoffs.get(key, (0.0, BACKOFF_S / 2))[1]
-        asked = outcome.retry_after.total_seconds() if outcome.retry_after else 0.0
+        retry_after_s = outcome.retry_after.total_seconds() if outcome.retry_after else 0.0
         rest = min(before * 2, BACKOFF_MAX_S)
-        until = self._clock.monotonic() + max(rest, asked)
+        until = self._clock.monotonic() + max(rest, retry_after_s)
         self._backoffs[key] = (until, rest)
 
     async def _send(self, hook: Hook, row: Delivery) -> Outcome:

@@ -107,10 +107,10 @@ def short_request(logger: Any, method: str, event: EventDict) -> EventDict:
     if event.get("event") != "request" or "duration_ms" not in event:
         return event
     words = [event["method"], event["path"], event["status"], f"{event['duration_ms']:.0f} ms"]
-    said = " ".join(str(word) for word in (*words, event.get("actor") or ""))
+    line = " ".join(str(word) for word in (*words, event.get("actor") or ""))
     # The path is untrusted: escape terminal control characters.
-    said = "".join(each if each.isprintable() else repr(each)[1:-1] for each in said.rstrip())
-    return {"event": said, "level": event["level"], "ts": str(event["ts"])[11:19]}
+    line = "".join(each if each.isprintable() else repr(each)[1:-1] for each in line.rstrip())
+    return {"event": line, "level": event["level"], "ts": str(event["ts"])[11:19]}
 
 
 def _configure_libraries(shared: list[structlog.typing.Processor], pretty: bool, out: Any) -> None:

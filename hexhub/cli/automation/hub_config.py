@@ -89,17 +89,17 @@ def show_changes(changes: list[dict[str, Any]], as_json: bool) -> None:
 def _line(change: dict[str, Any]) -> str:
     if change["part"].startswith("rule "):
         change = _with_rule_names(change)
-    said = f"{change['sign']} {change['part']}"
+    line = f"{change['sign']} {change['part']}"
     if change["sign"] == "~":
         before, after = change["before"], change["after"]
         # Only its unchanged claims identify a publisher among those of its package.
         if isinstance(after, dict) and before and not change["part"].startswith("publisher "):
-            return f"{said}: {', '.join(_changed_fields(before, after))}"
-        return f"{said}: {_value(before)} -> {_value(after)}"
+            return f"{line}: {', '.join(_changed_fields(before, after))}"
+        return f"{line}: {_value(before)} -> {_value(after)}"
     value = change["after"]
     if change["sign"] == "-" and change["part"].startswith("publisher "):
         value = change["before"]  # A package can have several publishers.
-    return said if value is None else f"{said}: {_value(value)}"
+    return line if value is None else f"{line}: {_value(value)}"
 
 
 def _changed_fields(before: dict[str, Any], after: dict[str, Any]) -> Iterator[str]:

@@ -31,10 +31,10 @@ class Progress:
 
     def show(self, done: int, wanted: int, more: str = "") -> None:
         """Redraw the progress bar, or print a line without a terminal. Output is throttled."""
-        said = f"{done}/{wanted} {self._what}{more}"
-        Progress.reached = said
+        status_text = f"{done}/{wanted} {self._what}{more}"
+        Progress.reached = status_text
         filled = WIDTH * done // wanted if wanted else 0
-        self._draw(said, f"[{'#' * filled}{'-' * (WIDTH - filled)}] ")
+        self._draw(status_text, f"[{'#' * filled}{'-' * (WIDTH - filled)}] ")
 
     def count(self, done: int) -> None:
         """Report the progress of a transfer that has no known total and cannot be resumed.
@@ -44,16 +44,16 @@ class Progress:
         if self._terminal:
             self._draw(f"{done} {self._what}")
 
-    def _draw(self, said: str, bar: str = "") -> None:
+    def _draw(self, status_text: str, bar: str = "") -> None:
         now = self._clock()
         if now - self._last < (BAR_EVERY_S if self._terminal else LINE_EVERY_S):
             return
         self._last = now
         if self._terminal:
-            self._out.write(f"\r\x1b[K{bar}{said}")
+            self._out.write(f"\r\x1b[K{bar}{status_text}")
             self._shown = True
         else:
-            self._out.write(f"{said}\n")
+            self._out.write(f"{status_text}\n")
         self._out.flush()
 
     def end(self) -> None:

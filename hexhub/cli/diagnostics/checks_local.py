@@ -38,7 +38,7 @@ class Finding:
 
     about: str
     level: str
-    said: str
+    message: str
     fix: str = ""
     action: str = ""
     """The key in `checks_upgrade.ACTIONS`, if this finding is an outstanding upgrade action."""
@@ -116,9 +116,9 @@ def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:
     found = os.statvfs(folder)
     free = found.f_bavail * found.f_frsize
     level = "bad" if free < DISK_BAD else "note" if free < DISK_WARN else "ok"
-    said = f"{free >> 20} MiB free in {folder}"
+    free_space = f"{free >> 20} MiB free in {folder}"
     yield Finding(
-        "disk", level, said, "" if level == "ok" else "free up space: writes stop at 64 MiB"
+        "disk", level, free_space, "" if level == "ok" else "free up space: writes stop at 64 MiB"
     )
     if found.f_flag & os.ST_RDONLY or not os.access(folder, os.W_OK):
         yield Finding(

@@ -87,8 +87,8 @@ def check_signing_key(options: Options) -> Iterator[Finding]:
     except (OSError, HubError):
         return
     if wanted != seen:
-        said = f"SIGNING_KEY_FILE is {wanted}, which is not the hub's key"
-        yield Finding("keys", "bad", said, "unset it: it is only read when a hub is created")
+        message = f"SIGNING_KEY_FILE is {wanted}, which is not the hub's key"
+        yield Finding("keys", "bad", message, "unset it: it is only read when a hub is created")
 
 
 def check_members(options: Options) -> Iterator[Finding]:
@@ -116,8 +116,8 @@ def check_members(options: Options) -> Iterator[Finding]:
                 yield Finding(about, "bad", f"handshake failed: {refusal}", _REFUSED)
             continue
         version = member["version"] or "unknown"
-        said = f"{member['role']}, {member['lag']} entries behind, version {version}"
-        yield Finding(about, "ok", said)
+        message = f"{member['role']}, {member['lag']} entries behind, version {version}"
+        yield Finding(about, "ok", message)
         if clocks.get(name) is not None:
             yield _clock(f"of {name}", clocks[name])
     for address, why in refused.items():
@@ -145,12 +145,12 @@ def _clock(whose: str, ahead_s: float) -> Finding:
     off = abs(ahead_s)
     level = "bad" if off > SKEW_BAD_S else "note" if off > SKEW_NOTE_S else "ok"
     way = "ahead of" if ahead_s > 0 else "behind"
-    said = (
+    message = (
         f"the clock {whose} is {off:.1f} s {way} the local clock"
         if off > 0.1
         else f"in sync with the clock {whose}"
     )
-    return Finding("clock", level, said, "" if level == "ok" else SET_CLOCK)
+    return Finding("clock", level, message, "" if level == "ok" else SET_CLOCK)
 
 
 def check_bucket(config: Config) -> Iterator[Finding]:

@@ -39,8 +39,8 @@ def _check_sharing(options: Options) -> Iterator[Finding]:
         elif member["sharing"] == "mismatch" and not status["problem"]:
             yield Finding(about, "bad", member["detail"])
     if status["migration"] != "none":
-        said = f"in progress ({status['migration']}); garbage collection is suspended"
-        yield Finding("storage migration", "note", said, "hexhub storage migration status")
+        message = f"in progress ({status['migration']}); garbage collection is suspended"
+        yield Finding("storage migration", "note", message, "hexhub storage migration status")
 
 
 def _check_collection(options: Options) -> Iterator[Finding]:

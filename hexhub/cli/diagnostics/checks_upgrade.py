@@ -43,7 +43,7 @@ ACTIONS = {
 
 def review_actions(options: Options, found: list[Finding], skipped: set[str]) -> Iterator[Finding]:
     """Yield the findings, and a summary of the actions. `skipped` names the checks that failed."""
-    incomplete = skipped | {each.about for each in found if each.said.startswith("not checked")}
+    incomplete = skipped | {each.about for each in found if each.message.startswith("not checked")}
     if any(each.action for each in found):
         # A newer hub can have the same findings, but no upgrade caused them.
         first = _first_release(options)
@@ -52,8 +52,8 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
     yield from found
     needed = {"schema", *(each.check for each in ACTIONS.values())}
     if checks := ", ".join(sorted(incomplete & needed)):
-        said = f"actions may be missing, because these checks did not complete: {checks}"
-        yield Finding("upgrade", "note", said, "run doctor again on a running, upgraded node")
+        message = f"actions may be missing, because these checks did not complete: {checks}"
+        yield Finding("upgrade", "note", message, "run doctor again on a running, upgraded node")
     elif count := len(list_outstanding(found)):
         fix = "complete them; docs/operations/upgrade.md also lists those that doctor cannot detect"
         yield Finding("upgrade", "note", f"outstanding actions: {count}", fix)
@@ -89,21 +89,25 @@ def check_schema(state: dict[str, Any]) -> Finding:
     stored = f"the data is at schema {state['schema']}"
     migration = state.get("migration")
     if migration is None:
-        said = f"{stored}; the node is starting or older than 0.5.0, so the migration is unknown"
-        return Finding("schema", "note", said)
+        message = f"{stored}; the node is starting or older than 0.5.0, so the migration is unknown"
+        return Finding("schema", "note", message)
     oldest = migration["oldest_release"]
     if not migration["pending"]:
-        said = f"{stored}, and no migration is pending; the oldest release that can open it is {oldest}"
-        return Finding("schema", "ok", said)
+        message = f"{stored}, and no migration is pending; the oldest release that can open it is {oldest}"
+        return Finding("schema", "ok", message)
     pending = f"{stored}; the migration to schema {migration['target_schema']}"
     if not state["quorum"]:  # the other members may have migrated without this one
-        said = f"{pending} has not reached this node, which has no quorum"
-        return Finding("schema", "note", said, "restore the quorum before you downgrade a member")
+        message = f"{pending} has not reached this node, which has no quorum"
+        return Finding(
+            "schema", "note", message, "restore the quorum before you downgrade a member"
+        )
     if not migration["waiting_for"]:
-        said = f"{pending} is in progress, so do not downgrade"
-        return Finding("schema", "note", said, "wait, and check the leader's log if this persists")
-    said = (
+        message = f"{pending} is in progress, so do not downgrade"
+        return Finding(
+            "schema", "note", message, "wait, and check the leader's log if this persists"
+        )
+    message = (
         f"{pending} waits for {', '.join(migration['waiting_for'])}; "
         f"until then, a member can be downgraded to {oldest}"
     )
-    return Finding("schema", "note", said, "upgrade and start them, or remove a dead voter")
+    return Finding("schema", "note", message, "upgrade and start them, or remove a dead voter")

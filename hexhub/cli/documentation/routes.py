@@ -43,8 +43,8 @@ def _discover_routes() -> list[dict[str, str]]:
 def _cached_routes() -> list[dict[str, str]] | None:
     """Return the cached routes, unless the source code has changed."""
     try:
-        kept = json.loads(_file().read_text())
-        return list(kept["routes"]) if kept["source"] == _source_fingerprint() else None
+        cached = json.loads(_file().read_text())
+        return list(cached["routes"]) if cached["source"] == _source_fingerprint() else None
     except (OSError, ValueError, KeyError, TypeError):
         return None
 

@@ -95,11 +95,11 @@ def compare_release(
         text = f"the registry lists {', '.join(sorted(absent))}, but the tarball does not"
         yield Difference("dependencies", version, text, False)
     # rebar3's public dependencies look like this in a registry that mix built.
-    if wrong := _wrong_dependencies(release, found, absent=True):
-        text = f"{wrong}, which does not exist; this is not changed, because mix would fail"
+    if mismatched := _wrong_dependencies(release, found, absent=True):
+        text = f"{mismatched}, which does not exist; this is not changed, because mix would fail"
         yield Difference("dependencies", version, text, False)
-    if wrong := _wrong_dependencies(release, found, absent=False):
-        yield _unless_changed("dependencies", version, wrong, version in changes.published)
+    if mismatched := _wrong_dependencies(release, found, absent=False):
+        yield _unless_changed("dependencies", version, mismatched, version in changes.published)
     yield from _compare_retirement(release, found, changes)
     if docs == NO_DOCS:
         if found.docs:

@@ -87,7 +87,7 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
         f"{quorum}; the leader is {value['leader'] or 'unknown'}\n"
     )
     if value.get("schema"):  # the public status has none
-        summary += f"{check_schema(value).said}\n"
+        summary += f"{check_schema(value).message}\n"
     if behind != 0:
         summary += f"objects that this node has yet to fetch: {behind or 'unknown'}\n"
     if value.get("replica") and value["stale_seconds"]:
@@ -102,7 +102,7 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
         summary += with_hub(
             "this node is drained: `hexhub cluster undrain` returns it to service\n"
         )
-    summary += "".join(f"{each.said}; {each.fix}\n" for each in identity_findings(value))
+    summary += "".join(f"{each.message}; {each.fix}\n" for each in identity_findings(value))
     if value.get("waits_for") and not value.get("rejoin_refusal"):
         summary += f"waiting for {value['waits_for']}\n"
     for address, why in value.get("refused", {}).items():

@@ -44,10 +44,10 @@ def show_check(value: dict[str, Any], as_json: bool) -> None:
     rows = sorted(results.items())
     finding = _comparison(value)
     text = format_table(rows, ("MEMBER", "DIGEST"))
-    show(value, as_json, f"{text}\n{finding.said}" if finding.level == "ok" else text)
+    show(value, as_json, f"{text}\n{finding.message}" if finding.level == "ok" else text)
     if finding.level != "ok":
         raise Failed(
-            with_hub(f"{finding.said}: {finding.fix}"),
+            with_hub(f"{finding.message}: {finding.fix}"),
             ExitCode.CORRUPT if finding.level == "bad" else ExitCode.UNAVAILABLE,
         )
 

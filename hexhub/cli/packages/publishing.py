@@ -114,8 +114,8 @@ def _setting(value: object) -> str:
 def _rules(options: Options, path: str, given: dict[str, object], as_json: bool) -> None:
     value = options.request("PATCH", path, body=given) if given else options.request("GET", path)
     rows = [
-        (name.replace("_", " "), _setting(said))
-        for name, said in value.items()
+        (name.replace("_", " "), _setting(setting))
+        for name, setting in value.items()
         if name != "lowering"
     ]
     show(value, as_json, format_table(rows, ("RULE", "VALUE")))

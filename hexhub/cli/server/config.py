@@ -112,12 +112,12 @@ def config_check(options: Options, as_json: bool) -> None:
         click.echo(f"warning: UPSTREAM_URL: {KEY_UNKNOWN}. Run `{KEY_COMMAND}`.", err=True)
     for finding in check_files_and_variables(options.local):
         if finding.level == "bad":
-            raise Failed(f"{finding.said}: run `{finding.fix}`")
-        warn(f"{finding.said}: {finding.fix}")
+            raise Failed(f"{finding.message}: run `{finding.fix}`")
+        warn(f"{finding.message}: {finding.fix}")
     # Only warnings: these files may be accessible only to the node, as systemd credentials are.
     for finding in (*check_key_files(settings), *check_certificate(settings)):
         if finding.level == "bad":
-            warn(f"{finding.about}: {finding.said}: {finding.fix}")
+            warn(f"{finding.about}: {finding.message}: {finding.fix}")
     show({"valid": True, "good": True}, as_json, "the settings are valid")
 
 

@@ -70,13 +70,13 @@ def put(
     current = tx.get(Owner, repository, name, username)
     wanted = str(level or (current.level if current else FULL))
     others = [owner for owner in all_of(tx, package) if owner.username != username]
-    kept = [] if transfer else others
+    retained = [] if transfer else others
     # a private package may never have had an owner, but one with a full owner keeps one
     must_have_full = repository == PUBLIC or any(
         owner.level == FULL for owner in all_of(tx, package)
     )
     # also for a transfer to a maintainer: a package without a full owner cannot be managed
-    if wanted != FULL and must_have_full and not any(owner.level == FULL for owner in kept):
+    if wanted != FULL and must_have_full and not any(owner.level == FULL for owner in retained):
         raise Invalid({"username": "cannot demote the last full owner of a package"})
     former = _leave_organization(tx, origin, package, others, now) if transfer else None
     if transfer:

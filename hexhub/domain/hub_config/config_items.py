@@ -263,8 +263,8 @@ def policy_value(given: dict[str, Any]) -> dict[str, Any]:
 
 def _drop_empty(value: Any) -> Any:
     if isinstance(value, dict):
-        kept = {name: _drop_empty(item) for name, item in value.items()}
-        return {name: item for name, item in kept.items() if item not in (None, "", [], {})}
+        pruned = {name: _drop_empty(item) for name, item in value.items()}
+        return {name: item for name, item in pruned.items() if item not in (None, "", [], {})}
     return [_drop_empty(item) for item in value] if isinstance(value, list) else value
 
 

@@ -95,7 +95,7 @@ def record_findings(
     # An uploader without access must not make the next one repeat an alert.
     hidden = (each for each in results if each.not_checked in (NO_ACCESS, OTHER_REPOSITORY))
     unknown = unchecked | set(map(_release_key, hidden))
-    kept = {name for name in known if " ".join(name.split(" ")[-2:]) in unknown}
+    retained = {name for name in known if " ".join(name.split(" ")[-2:]) in unknown}
     named = {_finding_keys(each, one)[0]: (each, one) for each, one in found}
     days = _with_day(before.days if before else (), daily_counts(results, now), bool(unchecked))
     own_days: tuple[DayFindings, ...] = ()
@@ -109,7 +109,7 @@ def record_findings(
             organization=lock.organization,
             project=lock.project,
             ref=lock.ref,
-            known=tuple(sorted(kept | named.keys()))[:KNOWN_MAX],
+            known=tuple(sorted(retained | named.keys()))[:KNOWN_MAX],
             days=days,
             own_days=own_days,
             incomplete=bool(unchecked),

@@ -218,8 +218,8 @@ def withdraw_claims(
     if lasting:
         removed_groups.add(tx, username, sorted(removed), now)
     if claimed := tx.get(UserGroups, username, OIDC):
-        kept = tuple(name for name in claimed.groups if name not in removed)
-        _store_groups(tx, username, OIDC, kept, claimed.issuer, now)
+        retained = tuple(name for name in claimed.groups if name not in removed)
+        _store_groups(tx, username, OIDC, retained, claimed.issuer, now)
 
 
 def withdraw_all(tx: Transaction, username: str, now: datetime) -> None:

@@ -36,13 +36,15 @@ class Host(Protocol):
 class Client:
     """A connection that is idle or sending a response."""
 
-    __slots__ = ("asked", "hit", "left", "peer", "reader", "sending", "since", "sock")
+    __slots__ = ("has_requested", "hit", "left", "peer", "reader", "sending", "since", "sock")
 
-    def __init__(self, reader: Host, sock: socket.socket, peer: str, *, asked: bool) -> None:
+    def __init__(
+        self, reader: Host, sock: socket.socket, peer: str, *, has_requested: bool
+    ) -> None:
         self.reader = reader
         self.sock = sock
         self.peer = peer
-        self.asked = asked
+        self.has_requested = has_requested
         """Whether the client has sent its first request."""
         self.since = reader.now
         self.hit: Hit | None = None
@@ -85,7 +87,7 @@ class Client:
         else:
             self.left = socket_io.write(fd, head, entry.body)
             done = not self.left
-        self.since, self.asked = self.reader.now, True
+        self.since, self.has_requested = self.reader.now, True
         if done:
             self.sending = None
             self.reader.cache_lookup.record(hit)
@@ -116,7 +118,7 @@ class Client:
         if self.hit is not None:
             return now - self.since > socket_io.STALL_S
         begin = self.reader.begin
-        return now - self.since > (begin.keepalive_s if self.asked else begin.head_s)
+        return now - self.since > (begin.keepalive_s if self.has_requested else begin.head_s)
 
     def close(self) -> None:
         """Unregister this client, and close its socket and any file being sent."""

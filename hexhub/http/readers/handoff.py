@@ -86,16 +86,16 @@ class ReaderProcess:
             self.send(rules)
 
     def send_response(
-        self, kept: CachedResponse, body: Body, grant: Grant | None, memory: int = -1
+        self, response: CachedResponse, body: Body, grant: Grant | None, memory: int = -1
     ) -> None:
         """Send a response to cache. A large body is in `memory`, a descriptor the caller owns."""
         if self.draining or len(self._outbox) >= OUTBOX_MAX:
             return
         self.sync_rules()  # first, because an entry remembers the log level of its first hit
         if memory >= 0:
-            self.send(CacheUpdate(kept, grant, b"", len(body)), os.dup(memory))
+            self.send(CacheUpdate(response, grant, b"", len(body)), os.dup(memory))
         else:
-            self.send(CacheUpdate(kept, grant, bytes(body)))
+            self.send(CacheUpdate(response, grant, bytes(body)))
 
     def give_back(self, fd: int, peer: str, hit: Hit) -> bool:
         """Return a connection to the reader. The caller still owns the descriptor."""
@@ -164,8 +164,8 @@ class ReaderProcess:
                 self._about.tallies.merge(message.sums)
                 self._about.hits(message.sums.hits)
                 self.answered, self.connections = message.answered, message.connections
-                if (asked := self.answers.pop(message.number, None)) is not None:
-                    asked.set()
+                if (pending := self.answers.pop(message.number, None)) is not None:
+                    pending.set()
             case Ready():
                 self.ready.set()
         for fd in fds:

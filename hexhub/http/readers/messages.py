@@ -47,7 +47,7 @@ class Rules(msgspec.Struct, tag=True, frozen=True):
 class CacheUpdate(msgspec.Struct, tag=True, frozen=True):
     """To a reader: a response to cache. A large body is passed as a descriptor of `size` bytes."""
 
-    kept: CachedResponse
+    response: CachedResponse
     grant: Grant | None
     body: bytes
     size: int = 0

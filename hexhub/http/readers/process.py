@@ -119,7 +119,7 @@ class Reader:
                     response, _shared(fds.pop(), size) if fds else body, grant
                 )
             case ReturnedConnection(peer) if fds:
-                self._join(socket.socket(fileno=fds.pop()), peer, asked=True)
+                self._join(socket.socket(fileno=fds.pop()), peer, has_requested=True)
             case Rules(addresses, log_level):
                 self._address_filter = AddressFilter(addresses)
                 self._log_at(log_level)
@@ -187,8 +187,8 @@ class Reader:
         sums = self._tallies.take()
         if sums is None and not number and not self.draining:
             return
-        told = ReaderCounts(sums or Sums(), self.cache_lookup.hits, len(self._clients), number)
-        self._send(messages.encode(told))
+        counts = ReaderCounts(sums or Sums(), self.cache_lookup.hits, len(self._clients), number)
+        self._send(messages.encode(counts))
 
     def _send(self, data: bytes, client: Client | None = None) -> None:
         """Queue a message. An attached connection is closed in this process once it is sent."""
@@ -227,11 +227,11 @@ class Reader:
         with suppress(OSError):
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        self._join(sock, peer, asked=False)
+        self._join(sock, peer, has_requested=False)
 
-    def _join(self, sock: socket.socket, peer: str, *, asked: bool) -> None:
+    def _join(self, sock: socket.socket, peer: str, *, has_requested: bool) -> None:
         sock.setblocking(False)
-        client = Client(self, sock, peer, asked=asked)
+        client = Client(self, sock, peer, has_requested=has_requested)
         self._clients[sock.fileno()] = client
         self._add(sock.fileno(), READ, client.ready)
         if self.draining:
@@ -244,7 +244,7 @@ class Reader:
     def hand_over(self, client: Client, data: bytes) -> None:
         """Transfer a connection and the bytes already read to the main process."""
         self.forget(client)
-        waited_s = 0.0 if client.asked else self.now - client.since
+        waited_s = 0.0 if client.has_requested else self.now - client.since
         self._send(messages.encode(Handover(client.peer, data, waited_s)), client)
 
     def forget(self, client: Client) -> None:

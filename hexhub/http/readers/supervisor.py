@@ -170,10 +170,12 @@ class Readers:
     def _extend_lease(self) -> None:
         self._about.counters.set_lease(self._about.lease_s())
 
-    def _broadcast_response(self, kept: CachedResponse, body: bytes, grant: Grant | None) -> None:
+    def _broadcast_response(
+        self, response: CachedResponse, body: bytes, grant: Grant | None
+    ) -> None:
         with SharedBody(body) as memory:
             for reader in self._readers:
-                reader.send_response(kept, body, grant, memory)
+                reader.send_response(response, body, grant, memory)
 
 
 def _environment() -> dict[str, str]:

@@ -27,13 +27,13 @@ TRIAL_S = 12.0
 class CheckResult:
     """The result of one test request.
 
-    `outcome` is `good`, `bad` or `missing` (not found upstream). `said` describes the result.
+    `outcome` is `good`, `bad` or `missing` (not found upstream). `summary` describes the result.
     """
 
     what: str
     address: str
     outcome: str
-    said: str
+    summary: str
     seconds: float
     size: int = 0
 
@@ -88,20 +88,20 @@ async def _run_check(
     size_max = verification.RESOURCE_SIZE_MAX if site == "repo" else DOCUMENT_SIZE_MAX
     try:
         async with asyncio.timeout(TRIAL_S):
-            said = (
+            summary = (
                 await mirror.upstream.fetch(site, path, sized, size_max=size_max, accept=accept)
                 or "no response"
             )
             outcome = "good"
     except TimeoutError:
-        said = f"no response within {TRIAL_S:.0f} seconds"
+        summary = f"no response within {TRIAL_S:.0f} seconds"
     except NotFound:
-        outcome, said = "missing", "the upstream is reachable, but this URL was not found"
+        outcome, summary = "missing", "the upstream is reachable, but this URL was not found"
     except BadUpstreamResponse as error:
-        said = f"invalid response: {error}"
+        summary = f"invalid response: {error}"
     except HubError as error:
-        said = str(error)
-    return CheckResult(what, address, outcome, said, time.perf_counter() - began, size)
+        summary = str(error)
+    return CheckResult(what, address, outcome, summary, time.perf_counter() - began, size)
 
 
 def _signed(mirror: Mirror) -> str:

@@ -140,13 +140,13 @@ def _only_versions(entries: Mapping[str, bytes], wanted: dict[str, set[str]]) ->
     filtered = {}
     for name, versions in wanted.items():
         (entry,) = wire.decode_versions(wire.join([entries[name]], PUBLIC)).packages
-        kept = [index for index, version in enumerate(entry.versions) if version in versions]
-        positions = {old: new for new, old in enumerate(kept)}
-        if kept:
+        indexes = [index for index, version in enumerate(entry.versions) if version in versions]
+        positions = {old: new for new, old in enumerate(indexes)}
+        if indexes:
             filtered[name] = wire.versions_chunk(
                 wire.VersionsEntry(
                     name,
-                    tuple(entry.versions[index] for index in kept),
+                    tuple(entry.versions[index] for index in indexes),
                     tuple(positions[each] for each in entry.retired if each in positions),
                     tuple(positions[each] for each in entry.with_advisories if each in positions),
                 )

@@ -71,7 +71,7 @@ class Provider:
         if found.authorization_endpoint is None:
             raise IssuerUnavailable(f"{settings.issuer} advertises no authorization_endpoint")
         digest = hashlib.sha256(attempt.verifier.encode()).digest()
-        asked = {
+        parameters = {
             "response_type": "code",
             "client_id": settings.client_id,
             "redirect_uri": attempt.back_to,
@@ -83,11 +83,13 @@ class Provider:
             "max_age": str(MAX_AGE_S),
         }
         if again:
-            asked |= {"prompt": "login", "max_age": "0"}
+            parameters |= {"prompt": "login", "max_age": "0"}
         if settings.prompt_consent and "offline_access" in _scopes(settings, found):
-            asked["prompt"] = "login consent" if again else "consent"  # OpenID Connect Core §11
+            parameters["prompt"] = (
+                "login consent" if again else "consent"
+            )  # OpenID Connect Core §11
         try:
-            address = URL(found.authorization_endpoint).update_query(asked)
+            address = URL(found.authorization_endpoint).update_query(parameters)
         except ValueError:
             address = URL()
         if address.scheme not in ("http", "https"):

@@ -179,9 +179,11 @@ class _HtmlRewriter(HTMLParser):
             self.parts.append(f'<a href="{escape(source)}">{shown}</a>')
 
     def _emit_image(self, values: dict[str, str], address: str) -> None:
-        kept = {"src": address, "alt": values.get("alt", ""), "loading": "lazy"}
-        kept |= {name: values[name] for name in ("title", "width", "height") if name in values}
-        written = "".join(f' {name}="{escape(value)}"' for name, value in kept.items())
+        safe_attributes = {"src": address, "alt": values.get("alt", ""), "loading": "lazy"}
+        safe_attributes |= {
+            name: values[name] for name in ("title", "width", "height") if name in values
+        }
+        written = "".join(f' {name}="{escape(value)}"' for name, value in safe_attributes.items())
         self.parts.append(f"<img{written}>")
 
     def _resolve_url(self, address: str, base: str) -> str:

@@ -81,9 +81,9 @@ class FileScanner:
     def _slide(self) -> None:
         """Keep the tail of the current file, because a credential can span two windows."""
         part = self._parts[-1]
-        kept = max(len(self._buffer) - OVERLAP, part.start)
-        lines = part.lines + self._buffer.count(b"\n", part.start, kept)
-        del self._buffer[:kept]
+        keep_from = max(len(self._buffer) - OVERLAP, part.start)
+        lines = part.lines + self._buffer.count(b"\n", part.start, keep_from)
+        del self._buffer[:keep_from]
         self._parts = [_Part(0, part.path, lines)]
 
     def _search(self) -> None:

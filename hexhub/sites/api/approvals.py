@@ -45,7 +45,7 @@ def review_url(hub: Hub, row: StagedRelease) -> str:
 
 def render_staged(hub: Hub, view: View, row: StagedRelease) -> dict[str, object]:
     """Render a staged release."""
-    made = row.docs_provenance if row.docs_only else row.release.provenance
+    build_provenance = row.docs_provenance if row.docs_only else row.release.provenance
     return {
         "repository": row.repository,
         "package": row.package,
@@ -55,7 +55,9 @@ def render_staged(hub: Hub, view: View, row: StagedRelease) -> dict[str, object]
         "docs_checksum": approvals.docs_checksum(row),
         "docs_only": row.docs_only,
         "publisher": approvals.submitter(row),
-        "provenance": provenance.serialize(made) if made is not None else None,
+        "provenance": provenance.serialize(build_provenance)
+        if build_provenance is not None
+        else None,
         "approvals": list(row.approvals),
         "needed": row.needed,
         "secrets": secret_scans.serialize(row.secrets),

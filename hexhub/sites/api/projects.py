@@ -57,8 +57,8 @@ async def index(call: Call) -> StreamResponse:
         )
         return responses.resource(call, listed)
     repository, _, package = package.rpartition("/")
-    asked = call.query.get("requirement")
-    requirement = projects.parse_requirement(asked) if asked else None
+    requirement_text = call.query.get("requirement")
+    requirement = projects.parse_requirement(requirement_text) if requirement_text else None
     found = await projects_json.find_usages(
         call.hub, [name], repository or PUBLIC, package, requirement
     )

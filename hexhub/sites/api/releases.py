@@ -203,17 +203,17 @@ async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.Upstr
         return admission.NO_UPSTREAM
     with hub.store.view() as view:
         new = view.get(Package, repository(call), candidate.name) is None
-        asked = {
+        dependency_names = {
             requirement.package
             for requirement in candidate.requirements
             if requirement.repository == PUBLIC
             and view.get(Package, PUBLIC, requirement.package) is None
         }
-    if not new and not asked:
+    if not new and not dependency_names:
         return admission.NO_UPSTREAM
     return admission.UpstreamLookup(
         await mirror.names.check_collision(candidate.name) if new else "none",
-        await mirror.names.missing_names(asked)
+        await mirror.names.missing_names(dependency_names)
         if hub.dependency_check == "upstream"
         else frozenset(),
     )

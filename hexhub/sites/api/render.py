@@ -258,9 +258,9 @@ def release_published(hub: Hub, view: View, release: Release) -> Object:
 
 def release_show(hub: Hub, view: View, release: Release, counted: object) -> Object:
     """Render a release in full. `counted` is a download total or time series."""
-    made = release.provenance
+    build_provenance = release.provenance
     return release_published(hub, view, release) | {
-        "provenance": provenance.serialize(made) if made else None,
+        "provenance": provenance.serialize(build_provenance) if build_provenance else None,
         "downloads": counted,
         "security_advisories": [
             advisory(row, release.repository, release.package)

@@ -31,7 +31,7 @@ class UploadedPackage:
         self._call = call
         self._spooled = spooled
         self._inspected: InspectionResult | None = None
-        self._asked = False
+        self._inspection_started = False
 
     @property
     def scanned(self) -> ScanResult | None:
@@ -63,8 +63,8 @@ class UploadedPackage:
         as parsing. Anonymous callers are rejected after the metadata, so no more is parsed.
         """
         call, data = self._call, self._spooled.data
-        if not self._asked and data and not call.actor.anonymous:
-            self._asked = True
+        if not self._inspection_started and data and not call.actor.anonymous:
+            self._inspection_started = True
             with call.hub.store.view() as view:
                 usual = call.hub.access_settings.secret_scan
                 # The name is not known yet. If its organization requires a scan, that runs later.

@@ -26,18 +26,18 @@ def _is_no_archive(request: BaseRequest) -> bool:
 
 def routes(recognise: SessionLoader) -> Iterator[Route]:
     """Documentation on the hub's own host, under `/docs` and `/repos/R/docs`."""
-    made = pages.routes(recognise)
-    yield from made.under("/docs", when=_is_no_archive)
-    yield from made.under("/repos/{repository}/docs", when=_is_no_archive)
+    docs_routes = pages.routes(recognise)
+    yield from docs_routes.under("/docs", when=_is_no_archive)
+    yield from docs_routes.under("/repos/{repository}/docs", when=_is_no_archive)
 
 
 def host_router(recognise: SessionLoader) -> Router:
     """Build the router for `DOCS_HOST`."""
-    made = pages.routes(recognise)
+    docs_routes = pages.routes(recognise)
     return Router(
         [
             *pages.top_routes(recognise).under(""),
-            *made.under("/repos/{repository}"),
-            *made.under(""),
+            *docs_routes.under("/repos/{repository}"),
+            *docs_routes.under(""),
         ]
     )

@@ -40,10 +40,10 @@ def routes(recognise: SessionLoader) -> Routes:
         except (HubError, ClusterError) as error:
             return responses.error_text(call, error)
 
-    made = Routes(docs_pages)
-    made.get("/{name}", allow=ALLOW)(show)
-    made.get("/{name}/{rest*}", allow=ALLOW)(show)
-    return made
+    docs_routes = Routes(docs_pages)
+    docs_routes.get("/{name}", allow=ALLOW)(show)
+    docs_routes.get("/{name}/{rest*}", allow=ALLOW)(show)
+    return docs_routes
 
 
 def top_routes(recognise: SessionLoader) -> Routes:
@@ -52,10 +52,10 @@ def top_routes(recognise: SessionLoader) -> Routes:
     async def plain(call: Call, handler: Handler) -> StreamResponse:
         return await handler(call)
 
-    made = Routes(plain)
-    made.get("/", allow=ALLOW)(_top)
-    made.get("/robots.txt", allow=ALLOW)(_robots)
-    return made
+    docs_routes = Routes(plain)
+    docs_routes.get("/", allow=ALLOW)(_top)
+    docs_routes.get("/robots.txt", allow=ALLOW)(_robots)
+    return docs_routes
 
 
 async def _top(call: Call) -> StreamResponse:
@@ -126,8 +126,8 @@ async def _admit(
     navigation.reject_embedding(call)
     if call.session is None or not access_tokens.may_read(call, call.actor, place):
         raise NotFound
-    made = access_tokens.issue_token(call, place, call.session)
-    return navigation.send_to(call, docs_urls.page_url(call, place, made, path))
+    issued_token = access_tokens.issue_token(call, place, call.session)
+    return navigation.send_to(call, docs_urls.page_url(call, place, issued_token, path))
 
 
 def _with_trailing_slash(call: Call, path: str) -> str:

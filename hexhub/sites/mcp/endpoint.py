@@ -97,11 +97,11 @@ async def receive(call: Call) -> StreamResponse:
         _note_client(call, mcp.client_name(message))
         result = await run_method(call, message, stateless=stateless)
     except ProtocolError as error:
-        said = {"code": error.code, "message": str(error)}
-        said |= {"data": error.data} if error.data is not None else {}
+        error_body = {"code": error.code, "message": str(error)}
+        error_body |= {"data": error.data} if error.data is not None else {}
         by_http = stateless or error.code == mcp.INVALID_REQUEST
         status = mcp.STATUSES.get(error.code, 200) if by_http else 200
-        return _json({"jsonrpc": "2.0", "id": id, "error": said}, status)
+        return _json({"jsonrpc": "2.0", "id": id, "error": error_body}, status)
     return _json({"jsonrpc": "2.0", "id": id, "result": result})
 
 

@@ -152,13 +152,13 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
 def _state(
     release: Release, verdict: Verdict, known: list[package_advisories.AdvisorySummary]
 ) -> str:
-    said = []
+    labels = []
     if verdict.refused:
-        said.append(f"refused here: {verdict.why}")
+        labels.append(f"refused here: {verdict.why}")
     if release.retirement is not None:
-        said.append(f"retired: {release.retirement.message or release.retirement.reason}")
-    said += [f"{row.id}: {row.summary}" for row in known if release.version in row.versions]
-    return f" ({'; '.join(said)})" if said else ""
+        labels.append(f"retired: {release.retirement.message or release.retirement.reason}")
+    labels += [f"{row.id}: {row.summary}" for row in known if release.version in row.versions]
+    return f" ({'; '.join(labels)})" if labels else ""
 
 
 async def explain(call: Call, given: Mapping[str, str]) -> str:
@@ -195,8 +195,8 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
     listed = [f"- {each}" for each in differing[:FILES_MAX]]
     if len(differing) > FILES_MAX:
         listed.append(f"- and {len(differing) - FILES_MAX} more")
-    told = await changelogs.render_since(call, after, packs[1], packs[0], before.version)
-    log = await docs_markdown.convert_html(call, after, str(told.html)) if told else ""
+    changelog = await changelogs.render_since(call, after, packs[1], packs[0], before.version)
+    log = await docs_markdown.convert_html(call, after, str(changelog.html)) if changelog else ""
     return "\n".join(
         [
             f"# {_name(repository, name)} {before.version} to {after.version}",

@@ -131,15 +131,15 @@ async def call(call: Call, name: object, arguments: object) -> dict[str, Any]:
         if each in known and isinstance(value, str | int | float) and str(value).strip()
     }
     if unknown := [str(each)[:60] for each, value in given.items() if each not in known and value]:
-        return _text(f"{name} has no parameter {unknown[0]}; use {', '.join(known)}", wrong=True)
+        return _text(f"{name} has no parameter {unknown[0]}; use {', '.join(known)}", is_error=True)
     if missing := [each for each in tool.needs if each not in values]:
-        return _text(f"{missing[0]} is missing: {tool.takes[missing[0]]}", wrong=True)
+        return _text(f"{missing[0]} is missing: {tool.takes[missing[0]]}", is_error=True)
     try:
         text = await tool.work(call, values)
     except Unauthenticated:
         raise
     except HubError as error:
-        return _text(str(error) or "the tool call failed", wrong=True)
+        return _text(str(error) or "the tool call failed", is_error=True)
     part = _paginate(text, values.get("cursor", ""))
     # Marked here, so that no tool and no page after a cursor can omit the notice.
     return _text(f"{results.FROM_PACKAGES}\n{part}" if tool.quotes_packages else part)
@@ -159,5 +159,5 @@ def _paginate(text: str, cursor: str) -> str:
     return f"{shown}\n[More follows: call again with cursor {start + cut}]"
 
 
-def _text(text: str, *, wrong: bool = False) -> dict[str, Any]:
-    return {"content": [{"type": "text", "text": text}], "isError": wrong}
+def _text(text: str, *, is_error: bool = False) -> dict[str, Any]:
+    return {"content": [{"type": "text", "text": text}], "isError": is_error}

@@ -40,8 +40,8 @@ async def _scim(call: Call, handler: Handler) -> StreamResponse:
         await _authenticate(call)
         return await handler(call)
     except (HubError, ClusterError) as error:
-        status, said = responses.status_of(error)
-        body = msgspec.json.encode({"schemas": [ERROR], "status": str(status), "detail": said})
+        status, message = responses.status_of(error)
+        body = msgspec.json.encode({"schemas": [ERROR], "status": str(status), "detail": message})
         headers = responses.error_headers(call, error) | {"Content-Type": MEDIA_TYPE}
         return Response(status=status, body=body, headers=headers)
 
@@ -79,7 +79,7 @@ async def _serve(call: Call) -> StreamResponse:
     provider = call.hub.auth.sso.settings
     if provider is None:  # a directory would take 404 to mean that the user is already deleted
         raise Unavailable("this node lacks HEXHUB_OIDC_ISSUER: set it here, or use another node")
-    asked = WorkerRequest(
+    request = WorkerRequest(
         hub=call.hub,
         loop=asyncio.get_running_loop(),
         issuer=provider.issuer,
@@ -90,14 +90,14 @@ async def _serve(call: Call) -> StreamResponse:
         media_type=call.request.headers.get("Content-Type"),
         body=await bodies.read_raw(call.request),
     )
-    answer = await asked.loop.run_in_executor(_threads, copy_context().run, _handle, asked)
+    answer = await request.loop.run_in_executor(_threads, copy_context().run, _handle, request)
     return Response(status=answer.status, body=answer.body, headers=answer.headers)
 
 
-def _handle(asked: WorkerRequest) -> WorkerResponse:
+def _handle(request: WorkerRequest) -> WorkerResponse:
     from hexhub.sites.scim import protocol
 
-    return protocol.handle_request(asked)
+    return protocol.handle_request(request)
 
 
 for _method in ("GET", "POST", "PUT", "PATCH", "DELETE"):

@@ -35,26 +35,26 @@ JSON_VALUES_MAX = 300_000
 MANAGER_OR_STRING = re.compile(rf"(?<![^\s(])(manager(?:\.value)? eq )?{_STRING}", re.IGNORECASE)
 
 
-def handle_request(asked: WorkerRequest) -> WorkerResponse:
+def handle_request(worker_request: WorkerRequest) -> WorkerResponse:
     """Execute a SCIM request and return its response, including SCIM error responses.
 
     Raises HubError or ClusterError if the database is unavailable.
     """
-    bounded_json.check_size(asked.body, JSON_VALUES_MAX)
-    service = _service(asked.hub.url)
+    bounded_json.check_size(worker_request.body, JSON_VALUES_MAX)
+    service = _service(worker_request.hub.url)
     request = ScimRequest(
-        method=asked.method,
-        base_url=f"{asked.hub.url}/scim/v2",
-        path=f"/{asked.path}",
+        method=worker_request.method,
+        base_url=f"{worker_request.hub.url}/scim/v2",
+        path=f"/{worker_request.path}",
         query={
             name: _without_manager(value) if name == "filter" else value
-            for name, value in asked.query.items()
+            for name, value in worker_request.query.items()
         },
-        headers={"Content-Type": asked.media_type} if asked.media_type else {},
-        body=asked.body,
+        headers={"Content-Type": worker_request.media_type} if worker_request.media_type else {},
+        body=worker_request.body,
     )
-    handler = _Handler(service, Tables(asked))
-    handler.whole = bool(asked.query)
+    handler = _Handler(service, Tables(worker_request))
+    handler.whole = bool(worker_request.query)
     try:
         found = _handle(handler, request)
     except SCIMException as error:

@@ -52,14 +52,14 @@ INDEXES: Mapping[type[Row], Mapping[str, str]] = {
 class Tables(ScimStorage):
     """Runs on a worker thread, and schedules each database operation on the event loop."""
 
-    def __init__(self, asked: WorkerRequest) -> None:
-        self._asked = asked
-        self._store = asked.hub.store
+    def __init__(self, request: WorkerRequest) -> None:
+        self._request = request
+        self._store = request.hub.store
 
     def _do(self, work: Coroutine[Any, Any, T]) -> T:
         """Run a database operation and translate its errors to SCIM exceptions."""
         try:
-            return self._asked.run_on_loop(work)
+            return self._request.run_on_loop(work)
         except NotFound as error:
             raise NotFoundException(detail=str(error)) from error
         except Outdated as error:
@@ -99,7 +99,7 @@ class Tables(ScimStorage):
         found: dict[str, scim.Provenance] = {}
         while True:
             last = next(reversed(found), "")
-            some = self._do(self._read(scim.members, self._asked.issuer, group, last, READ_BATCH))
+            some = self._do(self._read(scim.members, self._request.issuer, group, last, READ_BATCH))
             found |= some
             if len(some) < READ_BATCH:
                 return found
@@ -151,7 +151,7 @@ class Tables(ScimStorage):
 
     def create(self, resource_type: ResourceType, resource: Resource[Any]) -> Resource[Any]:
         """Store a new SCIM user, or a group and its members, and return it with its ID."""
-        now, id = self._asked.hub.now(), uuid4().hex
+        now, id = self._request.hub.now(), uuid4().hex
         if isinstance(resource, User):
             new = resources.user_row(resource, id, 0, now, now)
             return self._put_user(msgspec.structs.replace(new, active=new.is_active))
@@ -171,15 +171,15 @@ class Tables(ScimStorage):
     ) -> Resource[Any]:
         """Replace a SCIM user or group, update the affected accounts, and return it."""
         assert resource.id is not None
-        id, now = resource.id, self._asked.hub.now()
+        id, now = resource.id, self._request.hub.now()
         version = resources.parse_version(expected_version)
         if isinstance(resource, User):
             user = self._do(self._read(scim.find_user, id))
             new = resources.user_row(resource, id, version, now, user.created_at)
-            if new.external_id is None and self._asked.method == "PUT":
+            if new.external_id is None and self._request.method == "PUT":
                 new = msgspec.structs.replace(new, external_id=user.external_id)
             if new.active is None and not user.is_active:  # only an explicit value restores access
-                removed = self._asked.method == "PATCH"
+                removed = self._request.method == "PATCH"
                 new = msgspec.structs.replace(new, active=False, active_removed=removed)
             return self._put_user(new)
         assert isinstance(resource, Group)
@@ -204,10 +204,10 @@ class Tables(ScimStorage):
         expected_version: str | None = None,
     ) -> None:
         """Delete a SCIM user and suspend the account, or delete a group and its memberships."""
-        asked = self._asked
+        request = self._request
         if resource_type.name == "User":
             delete = scim.delete_user
-            self._revoke(delete, asked.origin, asked.issuer, resource_id, asked.hub.now())
+            self._revoke(delete, request.origin, request.issuer, resource_id, request.hub.now())
             return
         # Providers recreate groups that they lose track of, which must not lock out every user.
         group = self._do(self._read(scim.find_group, resource_id))
@@ -233,7 +233,7 @@ class Tables(ScimStorage):
 
     async def _require_undisputed(self, group: ScimGroup) -> None:
         """Raise Unavailable if a voter would suspend removed members, but this node cannot."""
-        settings = self._asked.hub.settings
+        settings = self._request.hub.settings
         if not settings.is_group_disputed:
             return
         required = {row.values[REQUIRED_GROUP].text for row in settings.published().voter_rows}
@@ -247,11 +247,11 @@ class Tables(ScimStorage):
         self, group: ScimGroup, ids: Collection[str], change: scim.MemberChange
     ) -> None:
         """Use as many transactions as the group's mappings require."""
-        asked = self._asked
+        request = self._request
         for some in _batches(ids):
             while some:
-                now = asked.hub.now()
-                done = self._revoke(scim.change_members, some, asked.issuer, group, change, now)
+                now = request.hub.now()
+                done = self._revoke(scim.change_members, some, request.issuer, group, change, now)
                 some = some[len(done) :]
                 for full in done.values():
                     self._report_full_organizations(full)
@@ -260,26 +260,28 @@ class Tables(ScimStorage):
 
     def _suspend_removed(self, row: ScimGroup, ids: Collection[str]) -> None:
         """Suspend users who were removed from the group required for sign-in."""
-        hub = self._asked.hub
+        hub = self._request.hub
         settings = hub.auth.sso.settings
         if settings is None or settings.required_group is None:
             return
         if settings.required_group not in (row.display_name, row.external_id, row.id):
             return
-        names = self._do(self._read(scim.accounts, self._asked.issuer, ids))
+        names = self._do(self._read(scim.accounts, self._request.issuer, ids))
         self._do(sso_rechecks.exclude_removed_members(self._store, settings, names, hub.now()))
 
     def _put_user(self, row: ScimUser) -> User:
-        asked, put = self._asked, scim.put_user
-        return resources.user(self._revoke(put, asked.origin, asked.issuer, row, row.updated_at))
+        request, put = self._request, scim.put_user
+        return resources.user(
+            self._revoke(put, request.origin, request.issuer, row, row.updated_at)
+        )
 
     def _report_full_organizations(self, by_username: Mapping[str, list[str]]) -> None:
-        note, now = self._asked.hub.auth.sso.failures.record, self._asked.hub.now()
+        note, now = self._request.hub.auth.sso.failures.record, self._request.hub.now()
         for username, full in by_username.items():
             for name in full:
                 cause = f"{name} has no seat left for a member of a mapped group"
                 event = "SSO group membership not granted"
-                self._asked.loop.call_soon_threadsafe(
+                self._request.loop.call_soon_threadsafe(
                     partial(note, cause, now, username, event=event)
                 )
 
@@ -320,11 +322,13 @@ def _batches(ids: Collection[str], size: int = READ_BATCH) -> Iterator[tuple[str
         yield part
 
 
-def _without_members(asked: ResponseParameters[Any]) -> bool:
+def _without_members(parameters: ResponseParameters[Any]) -> bool:
     """Whether the request excludes group members, as Entra ID does."""
-    if asked.attributes:
-        return not any("members" in str(path).lower() for path in asked.attributes)
-    return any(str(path).lower().endswith("members") for path in asked.excluded_attributes or ())
+    if parameters.attributes:
+        return not any("members" in str(path).lower() for path in parameters.attributes)
+    return any(
+        str(path).lower().endswith("members") for path in parameters.excluded_attributes or ()
+    )
 
 
 def _equal(indexes: Mapping[str, str], wanted: ScimFilter[Any] | None) -> tuple[str, str] | None:

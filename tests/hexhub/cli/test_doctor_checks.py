@@ -93,7 +93,7 @@ def test_the_clock_is_compared_with_the_upstreams(
         found = list(checks_network.check_upstream(config))
     assert only(iter(found), "upstream").level == "ok"
     clock = only(iter(found), "clock")
-    assert (clock.level, words in clock.said) == (level, True)
+    assert (clock.level, words in clock.message) == (level, True)
     assert bool(clock.fix) == (level == "bad")
 
 
@@ -149,12 +149,12 @@ def test_members_are_looked_at_one_by_one(tmp_path: Path) -> None:
     }
     found = list(checks_network.check_members(Told(settings(tmp_path), said)))
     assert [each.about for each in found] == ["member hub2", "clock", "member hub3"]
-    assert found[0].said == "follower, 3 entries behind, version 0.1.0"
-    assert (found[1].level, found[1].said) == (
+    assert found[0].message == "follower, 3 entries behind, version 0.1.0"
+    assert (found[1].level, found[1].message) == (
         "bad",
         "the clock of hub2 is 45.0 s behind the local clock",
     )
-    assert (found[2].level, "cannot connect to" in found[2].said) == ("bad", True)
+    assert (found[2].level, "cannot connect to" in found[2].message) == ("bad", True)
 
 
 def test_a_key_file_that_others_read_or_that_is_another_key_is_named(tmp_path: Path) -> None:
@@ -166,7 +166,7 @@ def test_a_key_file_that_others_read_or_that_is_another_key_is_named(tmp_path: P
     assert (open_to_all.level, open_to_all.fix) == ("bad", f"chmod 600 {file}")
     file.chmod(0o600)
     assert (
-        only(checks_local.check_key_files(config), "keys").said
+        only(checks_local.check_key_files(config), "keys").message
         == f"SIGNING_KEY_FILE is {FINGERPRINT}"
     )
     same = Told(config, {"/public-key": {"fingerprint": FINGERPRINT}})
@@ -187,7 +187,9 @@ def test_a_certificate_for_another_name_is_named(tmp_path: Path) -> None:
     wrong = settings(tmp_path, HEXHUB_URL="https://other.example.com", **environ)
     _, about_name = checks_local.check_certificate(wrong)
     assert about_name.level == "bad"
-    assert about_name.said == "is for hub.example.com, but the HEXHUB_URL host is other.example.com"
+    assert (
+        about_name.message == "is for hub.example.com, but the HEXHUB_URL host is other.example.com"
+    )
     wild, wild_key = certificates.write(tmp_path, "*.example.com", "wild")
     several_names = settings(
         tmp_path, HEXHUB_URL="https://a.example.com", TLS_CERT=str(wild), TLS_KEY=str(wild_key)
@@ -201,7 +203,7 @@ def test_admin_networks_behind_any_proxy_range_are_reported(tmp_path: Path) -> N
     for proxies, reported in {"10.0.0.0/8": True, "10.20.0.9": False, "fd00::/8": True}.items():
         config = settings(tmp_path, BEHIND_PROXY=proxies, HEXHUB_ADMIN_NETWORKS="10.20.0.0/16")
         findings = checks_local.check_settings(config)
-        assert any("can claim" in each.said for each in findings) == reported
+        assert any("can claim" in each.message for each in findings) == reported
 
 
 def test_every_name_in_the_settings_is_looked_up(tmp_path: Path) -> None:
@@ -212,7 +214,7 @@ def test_every_name_in_the_settings_is_looked_up(tmp_path: Path) -> None:
         CLUSTER_NODES="a@127.0.0.1:5000,b@hub2.invalid",
         CLUSTER_DNS_HOSTNAME="members.invalid",
     )
-    levels = {each.said.split()[0]: each.level for each in checks_network.check_dns(config)}
+    levels = {each.message.split()[0]: each.level for each in checks_network.check_dns(config)}
     assert levels == {
         "localhost": "ok",
         "docs.invalid": "bad",
@@ -228,7 +230,7 @@ def test_tables_on_a_file_system_of_the_network_are_bad(
     monkeypatch.setattr(checks_local, "network_file_system", lambda folder: "nfs4")
     *_, found = checks_local.check_disk(settings(tmp_path), tmp_path)
     assert (found.about, found.level) == ("disk", "bad")
-    assert "nfs4" in found.said
+    assert "nfs4" in found.message
 
 
 async def test_a_mail_server_is_tried_without_a_mail(tmp_path: Path) -> None:
@@ -242,7 +244,7 @@ async def test_a_mail_server_is_tried_without_a_mail(tmp_path: Path) -> None:
             lambda: only(checks_network.check_smtp(settings(tmp_path, **environ)), "mail")
         )
     assert (refused.level, fine.level) == ("bad", "ok")
-    assert "secret" not in refused.said
+    assert "secret" not in refused.message
     assert mailbox.messages == []
     assert only(checks_network.check_smtp(settings(tmp_path)), "mail").level == "note"
 

@@ -15,7 +15,7 @@ def test_a_member_that_refuses_this_node_is_named_with_the_reason() -> None:
     state = {"node": "hub1", "members": [{"name": "hub1"}, unreachable], "refused": refused}
     options = Options(None, None)
     options.transport = StubTransport({"/cluster": state, "/cluster/clocks": {}})
-    found = [(one.about, one.level, one.said) for one in checks_network.check_members(options)]
+    found = [(one.about, one.level, one.message) for one in checks_network.check_members(options)]
     assert found == [
         ("member hub2", "bad", f"handshake failed: {WHY}"),
         ("node at 127.0.0.1:3", "bad", f"handshake failed: {WHY}"),

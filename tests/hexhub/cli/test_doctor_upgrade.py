@@ -172,14 +172,14 @@ def test_the_migration_names_the_members_that_it_waits_for(stored, other, level,
     migration = cluster_version.describe_migration(stored, [member("a", 4), other])
     found = checks_upgrade.check_schema({"schema": stored, "quorum": True, "migration": migration})
     assert found.level == level
-    assert expected in found.said
+    assert expected in found.message
 
 
 def test_an_unknown_migration_is_not_a_success_and_promises_no_downgrade():
     pending = cluster_version.describe_migration(3, [member("a", 4), member("b", 3)])
     for state in ({}, {"schema": 4}, {"schema": 3, "quorum": False, "migration": pending}):
         found = checks_upgrade.check_schema(state)
-        assert (found.level, "downgraded" in found.said) == ("note", False)
+        assert (found.level, "downgraded" in found.message) == ("note", False)
 
 
 @pytest.mark.parametrize("inactive", [{"former_member": True}, {"suspended": "a copy is running"}])

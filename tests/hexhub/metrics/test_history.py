@@ -9,14 +9,18 @@ from hexhub.sites.web.admin import sparklines
 
 
 def test_figures_are_of_the_time_between_two_samples() -> None:
-    before = Sample(at=10, requests=100, errors=1, seconds=2.0, timed=100, asked=10, hits=5)
-    after = Sample(at=40, requests=400, errors=4, seconds=5.0, timed=400, asked=20, hits=14)
+    before = Sample(
+        at=10, requests=100, errors=1, seconds=2.0, timed=100, mirror_requests=10, hits=5
+    )
+    after = Sample(
+        at=40, requests=400, errors=4, seconds=5.0, timed=400, mirror_requests=20, hits=14
+    )
     found = rates_between(before, after)
     assert (found.rate, found.errors) == (10, 6)
     assert found.latency_ms == pytest.approx(10)
     assert found.hits == pytest.approx(0.9)
     quiet = rates_between(
-        after, Sample(at=70, requests=400, errors=4, seconds=5.0, timed=400, asked=20)
+        after, Sample(at=70, requests=400, errors=4, seconds=5.0, timed=400, mirror_requests=20)
     )
     assert (quiet.rate, quiet.latency_ms, quiet.hits) == (0, None, None)
 

@@ -178,11 +178,11 @@ async def test_doctor_the_metric_and_the_page_report_a_conflict(trio):
     admin = await first.user("mara", password=PASSWORD, admin=True, permissions=("admin",))
     await configure(trio, {"basic_auth": "false"}, {}, {"title": "<b>Acme</b>"})
     state = (await admin.get("/api/admin/cluster")).value
-    assert [each.said for each in settings_findings(state) if each.level == "bad"] == [
+    assert [each.message for each in settings_findings(state) if each.level == "bad"] == [
         "HEXHUB_TITLE differs: HexHub on hub1, hub2; <b>Acme</b> on hub3"
     ]
     state["members"][1]["address"] = "10.0.0.2:5000"
-    failures = [each.said for each in settings_findings(state) if each.level == "bad"]
+    failures = [each.message for each in settings_findings(state) if each.level == "bad"]
     assert failures[1:] == ["hub2 could become a new hub on an empty disk"]
     assert [await metric(each, "hexhub_settings_conflicts") for each in trio] == [1, 1, 1]
     browser = Browser(first)

@@ -15,7 +15,7 @@ UNGUARDED = re.compile(
     r"hub\.(releases|lock_check)|search\.(packages|docs)|packages\.get_release"
     r"|registry\.(package|sorted_releases)|(filtered|hosted)\.get|viewers\.UNRESTRICTED"
 )
-HARMLESS = re.compile(r"search\.packages\.(downloads|made)\b")
+HARMLESS = re.compile(r"search\.packages\.(downloads|derived_values)\b")
 """The catalog's download counters and its cache, which return no packages."""
 EXCEPTIONS = {
     "api/pipeline.py known_package": "authorizes a write, and returns only the requested name",

@@ -94,7 +94,7 @@ async def test_an_object_of_several_parts_is_whole(storage: Storage, spool: Spoo
 
 async def test_it_is_tried_out_and_nothing_stays(storage: Storage, spool: Spool) -> None:
     steps = await probe(storage, spool)
-    assert [(step.name, step.wrong) for step in steps] == [
+    assert [(step.name, step.error) for step in steps] == [
         ("written", None),
         ("read back", None),
         ("deleted", None),

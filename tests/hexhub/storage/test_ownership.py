@@ -88,7 +88,7 @@ async def test_second_writer_blocks_both_clusters_until_a_claim(start, shared):
         await publish(owner.hub, "acorn")
         await assert_deletes_nothing(other, shared, empty=True)
         assert not any(
-            step.wrong for step in await probe(other.hub.hub.storage, other.hub.hub.files.spool)
+            step.error for step in await probe(other.hub.hub.storage, other.hub.hub.files.spool)
         )
         await assert_collects(owner, shared)
 

@@ -42,7 +42,7 @@ async def add(
         raise Invalid({"url": problem})
     box = WebhookCipher(call.hub)
     secret = box.make()
-    kept = (box.seal(str(url).encode()), box.seal(secret))
+    encrypted = (box.seal(str(url).encode()), box.seal(secret))
     row = await call.hub.store.transact(
         webhooks.add,
         origin,
@@ -50,7 +50,7 @@ async def add(
         url,
         format or webhooks.detect_format(url),
         ["*"] if events is None else events,
-        kept,
+        encrypted,
         call.now,
     )
     return row, webhooks_signature.encode_secret(secret)
@@ -60,9 +60,9 @@ async def rotate_secret(call: Call, origin: Origin, organization: str, id: str) 
     """Rotate the secret. For one day, deliveries are also signed with the previous secret."""
     box = WebhookCipher(call.hub)
     secret = box.make()
-    kept = box.seal(secret)
+    encrypted = box.seal(secret)
     row = await call.hub.store.transact(
-        webhooks.change, origin, organization, id, call.now, secret=kept
+        webhooks.change, origin, organization, id, call.now, secret=encrypted
     )
     return row, webhooks_signature.encode_secret(secret)
 

@@ -94,11 +94,11 @@ class ScannedUpload:
 
     async def _scan(self, search: RunningScan, pieces: Pieces) -> None:
         hub, size = self._hub, self._spooled.size
-        said = self._scanned or await hub.sandbox.secret_scan.scan(
+        scan_result = self._scanned or await hub.sandbox.secret_scan.scan(
             size, pieces, self._account, self._ignore
         )
-        said = await with_live_keys(hub.store, hub.secret_hash, said, hub.now())
-        search.row = with_result(search.row, said, search.row.scanned_at)
+        scan_result = await with_live_keys(hub.store, hub.secret_hash, scan_result, hub.now())
+        search.row = with_result(search.row, scan_result, search.row.scanned_at)
 
     def message(self) -> str | None:
         """Return the publisher's warning about possible secrets or a skipped scan, or None."""

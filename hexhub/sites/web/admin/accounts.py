@@ -33,7 +33,7 @@ def _render_users(
     call: Call,
     *,
     status: int = 200,
-    wrong: str = "",
+    error_message: str = "",
     errors: Mapping[str, str] = form_errors.NONE,
     link: object = None,
 ) -> Response:
@@ -64,7 +64,7 @@ def _render_users(
         found=part,
         pager_of=pager,
         wanted=wanted,
-        wrong=wrong,
+        error_message=error_message,
         link=link,
     )
 
@@ -104,7 +104,7 @@ async def change_user(call: Call) -> StreamResponse:
     name, act, store = call.path["name"], call.path["act"], call.hub.store
     me = call.actor.user.username if call.actor.user else ""
     if name == me and act in ("disable", "suspend", "demote"):
-        return _render_users(call, status=422, wrong=NOT_YOURSELF)
+        return _render_users(call, status=422, error_message=NOT_YOURSELF)
     match act:
         case "disable":
             await store.transact(users.disable, call.origin, name, call.now)
@@ -120,9 +120,13 @@ async def change_user(call: Call) -> StreamResponse:
                     users.set_admin, call.origin, name, act == "promote", call.now
                 )
             except Invalid as error:
-                return _render_users(call, status=422, wrong=form_errors.format_error(error.errors))
+                return _render_users(
+                    call, status=422, error_message=form_errors.format_error(error.errors)
+                )
             if act == "demote" and user.admin:
-                return _render_users(call, wrong=group_advice.still_administrator(user.username))
+                return _render_users(
+                    call, error_message=group_advice.still_administrator(user.username)
+                )
         case "verify-email":
             try:
                 await store.transact(
@@ -134,7 +138,9 @@ async def change_user(call: Call) -> StreamResponse:
                     proven=True,
                 )
             except Invalid as error:
-                return _render_users(call, status=422, wrong=form_errors.format_error(error.errors))
+                return _render_users(
+                    call, status=422, error_message=form_errors.format_error(error.errors)
+                )
         case "link":
             return _render_users(
                 call,
@@ -145,7 +151,7 @@ async def change_user(call: Call) -> StreamResponse:
             )
         case _:
             return _render_users(
-                call, status=422, wrong="Unknown action. Reload the page and try again."
+                call, status=422, error_message="Unknown action. Reload the page and try again."
             )
     return pages.redirect("/admin/users")
 
@@ -157,7 +163,11 @@ async def list_organizations(call: Call) -> StreamResponse:
 
 
 def _render_organizations(
-    call: Call, *, status: int = 200, wrong: str = "", errors: Mapping[str, str] = form_errors.NONE
+    call: Call,
+    *,
+    status: int = 200,
+    error_message: str = "",
+    errors: Mapping[str, str] = form_errors.NONE,
 ) -> Response:
     wanted = pipeline.search_text(call)
     with call.hub.store.view() as view:
@@ -173,7 +183,7 @@ def _render_organizations(
         found=rows,
         pager_of=pager,
         wanted=wanted,
-        wrong=wrong,
+        error_message=error_message,
         errors=errors,
         roles=organizations.ROLES,
     )
@@ -212,7 +222,7 @@ async def put_member(call: Call) -> StreamResponse:
         if not role:
             report = await store.transact(organizations.remove_member, origin, name, who, now)
             if report.not_removed:
-                return _render_organizations(call, wrong=report.not_removed)
+                return _render_organizations(call, error_message=report.not_removed)
             if report.ownerships:
                 message = f"Member removed. {report.ownership_warning}"
                 return pages.redirect("/admin/organizations", message=message)
@@ -220,9 +230,11 @@ async def put_member(call: Call) -> StreamResponse:
             member = await store.transact(organizations.set_role, origin, name, who, role, now)
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
-                return _render_organizations(call, wrong=advice)
+                return _render_organizations(call, error_message=advice)
         else:
             await store.transact(organizations.add_member, origin, name, who, role, now)
     except Invalid as error:
-        return _render_organizations(call, status=422, wrong=form_errors.format_error(error.errors))
+        return _render_organizations(
+            call, status=422, error_message=form_errors.format_error(error.errors)
+        )
     return pages.redirect("/admin/organizations")

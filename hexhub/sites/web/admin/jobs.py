@@ -72,8 +72,8 @@ async def stream_progress(call: Call) -> StreamResponse:
                 except NotFound:
                     return
             values = describe_job(job, hub.now())
-            told = {name: values[name] for name in ("progress", "failed", "share", "ended")}
-            yield b"data: " + msgspec.json.encode(told) + b"\n\n"
+            update = {name: values[name] for name in ("progress", "failed", "share", "ended")}
+            yield b"data: " + msgspec.json.encode(update) + b"\n\n"
             if values["ended"]:
                 return
             await asyncio.sleep(TICK_S)

@@ -224,7 +224,7 @@ async def _start_job(call: Call, kind: str, names: list[str], work: Work) -> Str
             "result.html",
             status=422,
             title="No packages selected",
-            said="Select at least one package and try again.",
+            message="Select at least one package and try again.",
             back="/admin/kept",
         )
     about = (

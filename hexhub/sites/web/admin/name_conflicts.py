@@ -33,7 +33,9 @@ def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response
             status=422 if errors else 200,
             clashes=clashes,
             sources={each.name: call.hub.source_of(PUBLIC, each.name).value for each in clashes},
-            kept={each.name for each in clashes if view.get(CachedFile, f"packages/{each.name}")},
+            cached_names={
+                each.name for each in clashes if view.get(CachedFile, f"packages/{each.name}")
+            },
             allowed=list(view.scan(AllowedName)),
             reserved=list(view.scan(ReservedName)),
             errors=errors,

@@ -159,11 +159,11 @@ def _mirror(hub: Hub) -> dict[str, Value]:
     if state is None or hub.mirror is None:
         return {}
     answers = hub.mirror.mirrored.answers
-    asked = sum(answers.values())
-    hits = asked - answers.get("miss", 0)
+    mirror_requests = sum(answers.values())
+    hits = mirror_requests - answers.get("miss", 0)
     last = state["last_answer"]
     return {
-        "hits": f"{hits / asked:.0%}" if asked else "–",
+        "hits": f"{hits / mirror_requests:.0%}" if mirror_requests else "–",
         "upstream": (state["words"], f"badge {state['mark']}"),
         "answered": ago(last, hub.now()) if last else "none since startup",
         "trouble": state["last_error"] or "none",

@@ -76,9 +76,9 @@ def _page(call: Call, *, status: int = 200, **values: Any) -> Response:
         "gaps_shown": GAPS_SHOWN,
         "redirect_uri": f"{hub.url}/login/sso/callback",
         "errors": NO_ERRORS,
-        "told": None,
+        "claims": None,
         "meaning": None,
-        "wrong": None,
+        "test_failure": None,
     }
     return pipeline.page("sso.html", status=status, **(shown | values))
 
@@ -151,23 +151,23 @@ async def remove_mapping(call: Call) -> StreamResponse:
 # The SSO callback renders these pages after a test sign-in, which creates no session.
 
 
-def render_test_result(call: Call, told: SignInResult) -> Response:
+def render_test_result(call: Call, result: SignInResult) -> Response:
     """Show the claims received in a test sign-in and the roles that they map to."""
-    sources = (("ID token", told.token), ("userinfo", told.userinfo or {}))
+    sources = (("ID token", result.token), ("userinfo", result.userinfo or {}))
     claims = [
         (name, _format_claim(value), source)
         for source, found in sources
         for name, value in found.items()
-        if source == "ID token" or name not in told.token
+        if source == "ID token" or name not in result.token
     ]
     with call.hub.store.view() as view:
-        meaning = _preview_sign_in(view, call, told)
-    return _page(call, told=claims, meaning=meaning)
+        meaning = _preview_sign_in(view, call, result)
+    return _page(call, claims=claims, meaning=meaning)
 
 
-def render_test_failure(call: Call, said: str, cause: str, status: int) -> Response:
+def render_test_failure(call: Call, message: str, cause: str, status: int) -> Response:
     """Show the user-facing error of a failed test sign-in, and its cause."""
-    return _page(call, status=status, wrong=(said, cause))
+    return _page(call, status=status, test_failure=(message, cause))
 
 
 def _format_claim(value: object) -> str:
@@ -175,8 +175,8 @@ def _format_claim(value: object) -> str:
     return value if isinstance(value, str) else msgspec.json.encode(value).decode()
 
 
-def _preview_sign_in(view: View, call: Call, told: SignInResult) -> SignInPreview:
-    person, settings = told.person, call.hub.auth.sso.settings
+def _preview_sign_in(view: View, call: Call, result: SignInResult) -> SignInPreview:
+    person, settings = result.person, call.hub.auth.sso.settings
     identity = identities.find(view, person.issuer, person.subject)
     known = scim.groups_of(view, person.issuer, person.subject, person.directory_id)
     claimed = scim.claims_at_sign_in(
@@ -195,16 +195,16 @@ def _preview_sign_in(view: View, call: Call, told: SignInResult) -> SignInPrevie
         rights=rights,
         others=tuple(sorted(names - giving)),
         unknown=person.groups.why if person.groups.names is None else "",
-        without_claim=person.groups.names == () and _lacks_claim(settings, told),
+        without_claim=person.groups.names == () and _lacks_claim(settings, result),
         asks_again=person.signed_in_at is not None,
         is_watched=person.refresh_token is not None,
     )
 
 
-def _lacks_claim(settings: ProviderSettings | None, told: SignInResult) -> bool:
+def _lacks_claim(settings: ProviderSettings | None, result: SignInResult) -> bool:
     claim = settings.groups_claim if settings else ""
     return all(
-        groups_claim.read(found or {}, claim) is None for found in (told.token, told.userinfo)
+        groups_claim.read(found or {}, claim) is None for found in (result.token, result.userinfo)
     )
 
 

@@ -55,16 +55,16 @@ def _backup(hub: Hub) -> Indicator:
     """Report the age of the newest backup on any node. It is overdue after two intervals."""
     with hub.store.view() as view:
         outcomes = backups.outcomes(view).values()
-    made = [each.at for each in outcomes if each.error is None]
+    success_times = [each.at for each in outcomes if each.error is None]
     schedule, now = hub.backups, hub.now()
     if schedule is not None and schedule.last is not None:
-        made.append(schedule.last)
-    if not made:
+        success_times.append(schedule.last)
+    if not success_times:
         if schedule is None:
             return "not configured", "badge warn"
         return ("failed", "badge bad") if schedule.failures else ("none yet", "badge warn")
-    late = now - max(made) > 2 * (schedule.every if schedule else A_DAY)
-    return ago(max(made), now), "badge bad" if late else "badge good"
+    late = now - max(success_times) > 2 * (schedule.every if schedule else A_DAY)
+    return ago(max(success_times), now), "badge bad" if late else "badge good"
 
 
 def _upstream(hub: Hub) -> Indicator:
@@ -72,5 +72,5 @@ def _upstream(hub: Hub) -> Indicator:
     if state is None:
         return "disabled", "badge"
     last = state["last_answer"]
-    said = f"{state['words']}, {ago(last, hub.now())}" if last else str(state["words"])
-    return said, f"badge {state['mark']}".strip()
+    summary = f"{state['words']}, {ago(last, hub.now())}" if last else str(state["words"])
+    return summary, f"badge {state['mark']}".strip()

@@ -61,7 +61,7 @@ async def _page(call: Call, steps: list[Step] | None = None) -> Response:
         gc_halted=hub.files.collector.halted,
         cached=cached,
         steps=steps,
-        failed=next((step for step in steps or () if step.wrong), None),
+        failed=next((step for step in steps or () if step.error), None),
     )
 
 
@@ -99,18 +99,18 @@ def object_count_job(hub: Hub) -> Work:
                 progress.step(since)
                 since = 0
         progress.step(since)
-        said = f"{pluralize(count, 'object')}, {size(total)}."
+        summary = f"{pluralize(count, 'object')}, {size(total)}."
         if stray:
             collects = not (
                 hub.files.collector.ownership.status.problem or hub.files.collector.halted
             )
-            said += f" {stray:,} of them are unused ({size(stray_size)})"
-            said += " and will be deleted." if collects else "."
+            summary += f" {stray:,} of them are unused ({size(stray_size)})"
+            summary += " and will be deleted." if collects else "."
         if keep and fetches_on_demand(hub.storage):
-            said += f" This read replica fetches {pluralize(len(keep), 'object')} on demand."
+            summary += f" This read replica fetches {pluralize(len(keep), 'object')} on demand."
         elif keep:
             progress.step(0, failed=True, note=f"missing: {sorted(keep)[0].hex()}")
-            said += f" {pluralize(len(keep), 'object')} missing from this node's storage."
-        return said
+            summary += f" {pluralize(len(keep), 'object')} missing from this node's storage."
+        return summary
 
     return work

@@ -46,7 +46,7 @@ def _page(
     call: Call,
     *,
     status: int = 200,
-    wrong: Errors | None = None,
+    errors: Errors | None = None,
     typed: dict[str, str] | None = None,
     trials: list[upstream_check.CheckResult] | None = None,
 ) -> Response:
@@ -74,7 +74,7 @@ def _page(
             for name, label, unit, configured in FIELDS
         ],
         bounds=mirror_settings.BOUNDS,
-        wrong=wrong or {},
+        errors=errors or {},
         trials=trials,
         fingerprint=hub.mirror and signing_key.fingerprint(hub.mirror.verified.public_key),
     )
@@ -125,7 +125,7 @@ async def update_settings(call: Call) -> StreamResponse:
     try:
         new = mirror_settings.parse_form(fields, paused="paused" in call.body)
     except Invalid as error:
-        return _page(call, status=422, wrong=error.errors, typed=fields)
+        return _page(call, status=422, errors=error.errors, typed=fields)
     await call.hub.store.transact(mirror_settings.put, call.origin, new, call.now)
     return pages.redirect("/admin/upstream")
 

@@ -34,10 +34,10 @@ class Sum:
 
 @dataclass(slots=True)
 class Sums:
-    """`own`: releases by repository; `kept`: cached upstream files by kind."""
+    """`own`: releases by repository; `cached_by_kind`: cached upstream files by kind."""
 
     own: dict[str, Sum] = field(default_factory=dict)
-    kept: dict[str, Sum] = field(default_factory=dict)
+    cached_by_kind: dict[str, Sum] = field(default_factory=dict)
     docs: int = 0
     """Releases with documentation here."""
 
@@ -49,7 +49,7 @@ class Sums:
     @property
     def files(self) -> Sum:
         """The number and total size of the files in the mirror cache."""
-        return _combine(self.kept)
+        return _combine(self.cached_by_kind)
 
     @property
     def size(self) -> int:
@@ -92,10 +92,10 @@ async def _read(hub: Hub) -> Sums:
         for release in releases:
             sums.own.setdefault(release.repository, Sum()).add(release.size)
             sums.docs += release.has_docs
-    async for kept in table_scans.rows(hub.store, CachedFile, pause_s=0):
-        for row in kept:
+    async for batch in table_scans.rows(hub.store, CachedFile, pause_s=0):
+        for row in batch:
             kind, below, _ = cached_files.split_key(row.path)[1].partition("/")
-            sums.kept.setdefault(kind if below else "lists", Sum()).add(row.size)
+            sums.cached_by_kind.setdefault(kind if below else "lists", Sum()).add(row.size)
     return sums
 
 

@@ -45,7 +45,7 @@ async def sitemap(call: Call) -> StreamResponse:
     """Serve the sitemap, or for a large hub an index of files at `?part=N`."""
     lists = VisibleLists(call, [PUBLIC])
     found = await lists.packages(Query(), "updated_at")
-    cache = call.hub.search.packages.made
+    cache = call.hub.search.packages.derived_values
     key = f"sitemap {bool(lists.repositories)}"
     making = cache.get(key)
     if making is None:

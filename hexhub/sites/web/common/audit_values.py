@@ -70,10 +70,10 @@ def details(record: AuditRecord) -> str:
 def describe_provenance(record: AuditRecord) -> str:
     """Describe a CI release: `Built from acme/core at 3f2c1a9 by publish.yml`. May be empty."""
     release = record.params.get("release")
-    made = release.get("provenance") if isinstance(release, dict) else None
-    if made is None or record.action != "release.publish":
+    build_provenance = release.get("provenance") if isinstance(release, dict) else None
+    if build_provenance is None or record.action != "release.publish":
         return ""
-    return provenance.summarize(msgspec.convert(made, Provenance))
+    return provenance.summarize(msgspec.convert(build_provenance, Provenance))
 
 
 def _format(value: Any) -> str:

@@ -100,7 +100,7 @@ _compiled_folders: set[str] = set()
 def templates() -> Environment:
     """Return the Jinja environment with its filters and globals."""
 
-    made = Environment(
+    environment = Environment(
         loader=PackageLoader("hexhub.sites.web"),
         autoescape=True,
         finalize=_sanitize,
@@ -108,8 +108,8 @@ def templates() -> Environment:
         extensions=[CollapseWhitespace],
     )
     for each in (formatting, package_filters, form_errors, audit_values):
-        made.filters.update(each.FILTERS)
-    made.globals.update(
+        environment.filters.update(each.FILTERS)
+    environment.globals.update(
         asset=static_files.url_for,
         origin_page=lambda: enrollment.origin_page(_CALL.get()),
         owner_removal_problem=owners.removal_problem,
@@ -117,7 +117,7 @@ def templates() -> Environment:
         version=__version__,
         with_return=return_paths.with_return,
     )
-    return made
+    return environment
 
 
 async def _compile_templates(handler: Handler) -> None:
@@ -241,7 +241,7 @@ def theme(request: BaseRequest) -> str:
 def error(status: int, message: str | None = None) -> Response:
     """Render an error page with a suggested next step."""
     title = TITLES.get(status) or HTTPStatus(status).phrase
-    said = (
+    is_specific = (
         bool(message) and message not in GENERIC_MESSAGES and message != HTTPStatus(status).phrase
     )
     call = _CALL.get()
@@ -251,7 +251,7 @@ def error(status: int, message: str | None = None) -> Response:
         status=status,
         code=status,
         title=title,
-        message=message if said else None,
+        message=message if is_specific else None,
         hint=NOT_FOUND_WHILE_SIGNED_IN if status == 404 and signed_in else HINTS.get(status, ""),
         offer_sign_in=status in (401, 404) and not signed_in,
     )

@@ -46,7 +46,7 @@ def overview(
     organization: str,
     page: Page,
     *,
-    made: object = None,
+    created: object = None,
     errors: Mapping[str, str] = form_errors.NONE,
     status: int = 200,
 ) -> Response:
@@ -57,8 +57,8 @@ def overview(
         status=status,
         hooks=rows,
         hook=None,
-        made=made,
-        wrong="",
+        created=created,
+        error_message="",
         errors=errors,
         base=webhooks.page_path(organization),
         groups=GROUPS if organization else GROUPS + HUB_GROUPS,
@@ -82,7 +82,7 @@ async def add(call: Call, organization: str, page: Page) -> StreamResponse:
     except Invalid as error:
         errors = form_errors.field_messages(error.errors)
         return overview(call, organization, page, errors=errors, status=422)
-    return overview(call, organization, page, made={"hook": row, "secret": secret})
+    return overview(call, organization, page, created={"hook": row, "secret": secret})
 
 
 def _check_destination(call: Call, organization: str, url: str) -> None:
@@ -109,8 +109,8 @@ def detail(
     organization: str,
     page: Page,
     *,
-    made: object = None,
-    wrong: str = "",
+    created: object = None,
+    error_message: str = "",
     status: int = 200,
 ) -> Response:
     """Show a webhook and its recent deliveries."""
@@ -121,8 +121,8 @@ def detail(
         status=status,
         hook=row,
         deliveries=sent,
-        made=made,
-        wrong=wrong,
+        created=created,
+        error_message=error_message,
         base=webhooks.page_path(organization),
     )
 
@@ -135,7 +135,7 @@ async def perform_action(call: Call, organization: str, page: Page) -> StreamRes
     try:
         if wanted == "secret":
             row, secret = await shared.rotate_secret(call, by, organization, id)
-            return detail(call, organization, page, made={"hook": row, "secret": secret})
+            return detail(call, organization, page, created={"hook": row, "secret": secret})
         if wanted == "remove":
             await store.transact(webhooks.remove, by, organization, id, call.now)
             return pages.redirect(webhooks.page_path(organization), message="Webhook removed.")
@@ -148,10 +148,10 @@ async def perform_action(call: Call, organization: str, page: Page) -> StreamRes
             on = wanted == "on"
             await store.transact(webhooks.change, by, organization, id, call.now, active=on)
     except Invalid as error:
-        return detail(call, organization, page, wrong=_format_errors(error), status=422)
+        return detail(call, organization, page, error_message=_format_errors(error), status=422)
     message = "Delivery queued." if wanted in ("test", "again") else None
     return pages.redirect(f"{webhooks.page_path(organization)}/{id}", message=message)
 
 
 def _format_errors(error: Invalid) -> str:
-    return "; ".join(f"{field}: {said}" for field, said in error.errors.items())
+    return "; ".join(f"{field}: {message}" for field, message in error.errors.items())

@@ -72,11 +72,11 @@ async def generate_key(call: Call) -> StreamResponse:
     repository = _repository(call)
     release = await _gleam_release(call, repository)
     try:
-        made = await _create_key(call, repository)
+        created = await _create_key(call, repository)
     except Invalid as error:
         errors = form_errors.field_messages(error.errors, name="preset", resource="preset")
         return await _page(call, repository, release, errors=errors)
-    return await _page(call, repository, release, made)
+    return await _page(call, repository, release, created)
 
 
 async def _create_key(call: Call, repository: str) -> GeneratedKey:
@@ -167,7 +167,7 @@ async def _page(
     call: Call,
     repository: str,
     release: Release | None,
-    made: GeneratedKey | None = None,
+    created: GeneratedKey | None = None,
     errors: Mapping[str, str] = form_errors.NONE,
 ) -> StreamResponse:
     hub, found = call.hub, _organizations(call)
@@ -176,7 +176,7 @@ async def _page(
         choices.append(repository)
     entries = await git_releases.gleam_dependencies(call, release) if release else None
     others = other_organizations(call, repository)
-    target = _with_key(setup_snippets.target_of(hub, repository, others), made)
+    target = _with_key(setup_snippets.target_of(hub, repository, others), created)
     return pages.page(
         "guides/setup.html",
         status=422 if errors else 200,
@@ -193,7 +193,7 @@ async def _page(
         release=release,
         presets=api_key_forms.preset_options(_presets(hub, repository)),
         errors=errors,
-        made=made,
+        created=created,
         once=hub.new_token(),
         public=PUBLIC,
     )

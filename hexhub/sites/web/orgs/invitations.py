@@ -32,7 +32,7 @@ async def _page(
     call: Call,
     found: Organization,
     *,
-    wrong: str = "",
+    error_message: str = "",
     link: str | None = None,
     sent: str = "",
     status: int = 200,
@@ -45,7 +45,7 @@ async def _page(
         **await organization_header.template_context(call, found),
         rows=rows,
         roles=ROLES,
-        wrong=wrong,
+        error_message=error_message,
         link=link,
         sent=sent,
         mails=call.hub.sender.enabled,
@@ -71,10 +71,10 @@ async def change(call: Call) -> StreamResponse:
             call, call.origin, found.name, address, form_text(call, "role")
         )
     except Invalid as error:
-        said = "; ".join(f"{field}: {words}" for field, words in error.errors.items())
-        return await _page(call, found, wrong=said, status=422)
+        message = "; ".join(f"{field}: {words}" for field, words in error.errors.items())
+        return await _page(call, found, error_message=message, status=422)
     except TooManyRequests as error:
-        return await _page(call, found, wrong=str(error), status=429)
+        return await _page(call, found, error_message=str(error), status=429)
     return await _page(call, found, link=link, sent=row.address)
 
 
@@ -130,7 +130,7 @@ async def join(call: Call) -> StreamResponse:
             return pages.redirect(_sign_in_url(call))
         password = form_secret(call, "password")
         validation.check({"password": validation.password(password)})
-        made = await store.transact(
+        new_user = await store.transact(
             invitations.join,
             call.origin,
             token_hash,
@@ -142,6 +142,6 @@ async def join(call: Call) -> StreamResponse:
         )
     except Invalid as error:
         return _offer(call, error.errors, 422)
-    if call.hub.confirm_addresses and made.primary is not None and not made.verified:
-        await account_emails.verify_address(call, made.username, made.primary.address)
-    return await start_session(call, made.username, back=f"/setup?repository={organization}")
+    if call.hub.confirm_addresses and new_user.primary is not None and not new_user.verified:
+        await account_emails.verify_address(call, new_user.username, new_user.primary.address)
+    return await start_session(call, new_user.username, back=f"/setup?repository={organization}")

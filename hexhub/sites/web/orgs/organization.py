@@ -81,7 +81,7 @@ async def _list_page(
 async def create(call: Call) -> StreamResponse:
     """Create an organization; its creator administers it."""
     try:
-        made = await call.hub.store.transact(
+        organization = await call.hub.store.transact(
             organizations.create,
             call.origin,
             form_text(call, "name"),
@@ -90,7 +90,7 @@ async def create(call: Call) -> StreamResponse:
         )
     except Invalid as error:
         return await _list_page(call, status=422, errors=form_errors.field_messages(error.errors))
-    return pages.redirect(f"/orgs/{made.name}?show=members")
+    return pages.redirect(f"/orgs/{organization.name}?show=members")
 
 
 @contested.get("/orgs/{name}", allow=SIGNED_IN)
@@ -129,9 +129,9 @@ async def _page(
     call: Call,
     *,
     tab: str | None = None,
-    wrong: str = "",
+    error_message: str = "",
     errors: Mapping[str, str] = form_errors.NONE,
-    made: object = None,
+    created: object = None,
     form: policy_form.Form | None = None,
     status: int = 200,
 ) -> Response:
@@ -181,11 +181,11 @@ async def _page(
         records=records,
         lifetimes=LIFETIMES,
         presets=api_key_forms.preset_options(key_presets.LABELS),
-        wrong=wrong,
+        error_message=error_message,
         errors=errors,
         once=hub.new_token(),
         me=call.actor.name,
-        made=made,
+        created=created,
         policies=known,
         form=form or _form(call, found, known),
         severities=policies.SEVERITIES,
@@ -275,17 +275,17 @@ async def change_member(call: Call) -> StreamResponse:
             )
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
-                return await _page(call, tab="members", wrong=advice)
+                return await _page(call, tab="members", error_message=advice)
         else:
             report = await store.transact(
                 organizations.remove_member, call.origin, found.name, who, call.now
             )
             if report.not_removed:
-                return await _page(call, tab="members", wrong=report.not_removed)
+                return await _page(call, tab="members", error_message=report.not_removed)
             left, warning = report.key_names, report.ownership_warning
     except Invalid as error:
-        wrong = form_errors.format_error(error.errors)
-        return await _page(call, tab="members", wrong=wrong, status=422)
+        error_message = form_errors.format_error(error.errors)
+        return await _page(call, tab="members", error_message=error_message, status=422)
     if not role and who == call.actor.name:
         return pages.redirect("/orgs", message=f"You left {found.name}. {warning}".strip())
     return pages.redirect(
@@ -300,12 +300,14 @@ async def create_key(call: Call) -> StreamResponse:
     found, hub = _require_admin(call), call.hub
     days = form_text(call, "days")
     if days not in LIFETIMES:
-        return await _page(call, tab="keys", wrong="Choose an expiry from the list.", status=422)
+        return await _page(
+            call, tab="keys", error_message="Choose an expiry from the list.", status=422
+        )
     try:
         wanted = _key_permissions(call, found.name)
         secret, key = api_key_forms.idempotent_secret(call)
         if key is None:
-            made = await hub.store.transact(
+            new_key = await hub.store.transact(
                 keys.create,
                 call.origin,
                 f"org:{found.name}",
@@ -315,11 +317,11 @@ async def create_key(call: Call) -> StreamResponse:
                 hub.secret_hash(secret),
                 call.now,
             )
-            key = made
+            key = new_key
     except Invalid as error:
         errors = form_errors.field_messages(error.errors, name="key", resource="packages")
         return await _page(call, tab="keys", errors=errors, status=422)
-    return await _page(call, tab="keys", made={"name": key.name, "secret": secret})
+    return await _page(call, tab="keys", created={"name": key.name, "secret": secret})
 
 
 def _key_permissions(call: Call, organization: str) -> list[dict[str, str | None]]:
@@ -351,7 +353,7 @@ async def change_administration(call: Call) -> StreamResponse:
     try:
         await call.hub.store.transact(change, call.origin, owner, name, ADMINISTRATION, call.now)
     except Invalid as error:
-        return await _page(call, tab="keys", wrong=_format_errors(error), status=422)
+        return await _page(call, tab="keys", error_message=_format_errors(error), status=422)
     return pages.redirect(f"/orgs/{found.name}?show=keys")
 
 
@@ -366,8 +368,8 @@ async def put_policy(call: Call) -> StreamResponse:
             policies.put, call.origin, found.name, form.name, given, call.now
         )
     except Invalid as error:
-        wrong = policy_form.format_errors(error.errors)
-        return await _page(call, tab="policies", wrong=wrong, form=form, status=422)
+        error_message = policy_form.format_errors(error.errors)
+        return await _page(call, tab="policies", error_message=error_message, form=form, status=422)
     return pages.redirect(f"/orgs/{found.name}?show=policies")
 
 

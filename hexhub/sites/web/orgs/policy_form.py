@@ -109,8 +109,8 @@ def to_api_input(form: Form) -> policy_input.Given:
 
 
 def _override(line: str) -> policy_input.Given:
-    said, _, comment = line.partition(COMMENT)
-    match said.split(maxsplit=2):
+    directive, _, comment = line.partition(COMMENT)
+    match directive.split(maxsplit=2):
         case [action, package, *rest]:
             given: policy_input.Given = {"action": action.lower(), "package": package}
             requirement = "".join(rest)
@@ -123,8 +123,8 @@ def _override(line: str) -> policy_input.Given:
 def format_errors(errors: Errors) -> str:
     """Flatten validation errors into one message."""
     parts = []
-    for field, said in errors.items():
+    for field, message in errors.items():
         name = {"repositories": "", "overrides": "exceptions"}.get(field, field.replace("_", " "))
-        text = said if isinstance(said, str) else format_errors(said)
+        text = message if isinstance(message, str) else format_errors(message)
         parts.append(f"{name}: {text}" if name else text)
     return "; ".join(parts)

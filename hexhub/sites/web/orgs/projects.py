@@ -109,17 +109,19 @@ async def _index(
     call: Call, names: list[str], one: str | None, errors: Errors | None = None
 ) -> Response:
     """List projects by severity, or those that use the package in `?package=`."""
-    package, asked = (str(call.query.get(each, "")).strip() for each in ("package", "versions"))
-    found, wrong = None, None
+    package, requirement_text = (
+        str(call.query.get(each, "")).strip() for each in ("package", "versions")
+    )
+    found, error_message = None, None
     if package:
         repository, _, name = package.lower().rpartition("/")
         try:
-            requirement = projects.parse_requirement(asked) if asked else None
+            requirement = projects.parse_requirement(requirement_text) if requirement_text else None
             found = await projects_json.find_usages(
                 call.hub, names, repository or PUBLIC, name, requirement
             )
         except Invalid as error:
-            wrong = str(error.errors["requirement"])
+            error_message = str(error.errors["requirement"])
     head: dict[str, Any] = {"organization": None}
     if one is not None:
         with call.hub.store.view() as view:
@@ -145,9 +147,9 @@ async def _index(
             )
         ],
         package=package,
-        versions=asked,
+        versions=requirement_text,
         found=found,
-        wrong=wrong,
+        error_message=error_message,
         levels=projects_json.LEVELS,
     )
 

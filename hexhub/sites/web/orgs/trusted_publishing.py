@@ -63,14 +63,16 @@ async def change(call: Call) -> StreamResponse:
         )
         return pages.redirect(here)
     try:
-        made = await trusted_publishing_form.add(call, found.name, package)
+        publisher = await trusted_publishing_form.add(call, found.name, package)
     except Invalid as error:
         errors = form_errors.field_messages(
             error.errors, name="package", **trusted_publishing_form.NAMES
         )
         return await _page(call, found, errors, status=422)
     with call.hub.store.view() as view:
-        exists = packages.get(view, call.viewer, found.name, made.package) is not None
+        exists = packages.get(view, call.viewer, found.name, publisher.package) is not None
     if exists:
-        return pages.redirect(f"{package_paths.package_path(found.name, made.package)}?show=manage")
+        return pages.redirect(
+            f"{package_paths.package_path(found.name, publisher.package)}?show=manage"
+        )
     return pages.redirect(here)

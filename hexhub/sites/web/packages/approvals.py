@@ -64,8 +64,8 @@ async def decide(call: Call) -> StreamResponse:
             approvals.approve, call.origin, *where, reviewed, settings, call.now
         )
     except Invalid as error:
-        wrong = " ".join(form_errors.field_messages(error.errors).values())
-        return await _page(call, wrong=wrong, status=422)
+        error_message = " ".join(form_errors.field_messages(error.errors).values())
+        return await _page(call, error_message=error_message, status=422)
     if isinstance(done, StagedRelease):
         return pages.redirect(approvals.path_of(done), message="Approval recorded.")
     return pages.redirect(package_paths.release_path(*where), message="Approved and published.")
@@ -79,7 +79,7 @@ def _find(call: Call) -> StagedRelease:
         )
 
 
-async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
+async def _page(call: Call, *, error_message: str = "", status: int = 200) -> Response:
     row, hub = _find(call), call.hub
     published = await visibility.hosted_releases(hub, call.viewer, row.repository, row.package)
     before = _before(published.all, row)
@@ -90,7 +90,7 @@ async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
         starters = ci_starters.of_release(view, row)
     show_docs = row.docs_only or call.query.get("show") == "docs"
     earlier, after = [await _files(call, each, docs=show_docs) for each in (before, row.release)]
-    made = row.docs_provenance if row.docs_only else row.release.provenance
+    build_provenance = row.docs_provenance if row.docs_only else row.release.provenance
     changelog_since = before.version if before is not None and not show_docs else ""
     return pages.page(
         "packages/approvals_review.html",
@@ -100,14 +100,14 @@ async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
         problem=problem,
         may_reject=may_reject,
         starters=starters,
-        wrong=wrong,
+        error_message=error_message,
         metadata=metadata_changes.compare(package, before, row),
         show_docs=show_docs,
         file_query="show=docs&" if show_docs else "",
         docs_checksum=approvals.docs_checksum(row),
         submitter=approvals.submitter(row),
-        provenance=provenance.summarize(made) if made else None,
-        run_url=provenance.run_url(made) if made else None,
+        provenance=provenance.summarize(build_provenance) if build_provenance else None,
+        run_url=provenance.run_url(build_provenance) if build_provenance else None,
         expires_at=row.staged_at + approvals.LIFETIME,
         here_path=approvals.path_of(row),
         **await diff.diff_context(call, row.release, earlier, after, changelog_since),

@@ -144,10 +144,10 @@ async def diff_context(
             differing = await asyncio.to_thread(file_tree.filter_paths, differing, options.find)
         elif old:
             news = await changelogs.render_since(call, release, after, before, old)
-        told = changelogs.find_path(after) if news else None
+        changelog_path = changelogs.find_path(after) if news else None
         some = differing[:FILES_MAX]
         changed = await file_diff.compare(
-            call, account, before, after, some, told, ignore_whitespace=ignore
+            call, account, before, after, some, changelog_path, ignore_whitespace=ignore
         )
     return {
         "count": len(differing),

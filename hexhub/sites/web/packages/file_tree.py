@@ -99,9 +99,9 @@ def _folder(known: dict[str, Folder], path: str) -> Folder:
         path = path.rpartition("/")[0]
     found = known[path]
     for each in reversed(missing):
-        made = known[each] = Folder(each, each.rpartition("/")[2])
-        found.folders.append(made)
-        found = made
+        subfolder = known[each] = Folder(each, each.rpartition("/")[2])
+        found.folders.append(subfolder)
+        found = subfolder
     return found
 
 

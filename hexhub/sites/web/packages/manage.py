@@ -197,8 +197,8 @@ async def _render_errors(call: Call, error: Invalid, *fields: str) -> StreamResp
         call,
         *_package_key(call),
         tab="manage",
-        wrong=" ".join(said for name, said in found.items() if name not in fields),
-        errors={name: said for name, said in found.items() if name in fields},
+        error_message=" ".join(message for name, message in found.items() if name not in fields),
+        errors={name: message for name, message in found.items() if name in fields},
     )
     response.set_status(422)
     return response

@@ -100,14 +100,14 @@ async def render_page(
     version: str | None = None,
     *,
     tab: str,
-    wrong: str = "",
+    error_message: str = "",
     errors: Mapping[str, str] | None = None,
     folder: str = "",
     more: Mapping[str, Any] | None = None,
 ) -> StreamResponse:
     """Render a tab of the package page.
 
-    `wrong` is a form error and `errors` are field errors. `folder` applies to the files tab.
+    `error_message` is a form error and `errors` are field errors. `folder` applies to the files tab.
     `more` overrides values in the template context.
     """
     found = await visibility.find(call, repository, name)
@@ -124,7 +124,7 @@ async def render_page(
     values["dependants"] = await package_dependents.count(call, repository, name)
     values["pending"] = await pending_approvals.visible(call, repository, name)
     values |= {"tab": tab, "by_version": version is not None, "folder": folder}
-    values |= {"wrong": wrong, "errors": errors or {}}
+    values |= {"error_message": error_message, "errors": errors or {}}
     values |= await TABS[tab](call, found, release, values)
     return pages.page("packages/package.html", **values | dict(more or {}))
 

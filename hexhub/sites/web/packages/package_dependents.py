@@ -67,5 +67,7 @@ def _requirement(
 ) -> Requirement | None:
     newest = each.stable or each.latest
     release = packages.get_visible_release(view, call.viewer, *each.key, newest) if newest else None
-    asked = release.requirements if release else ()
-    return next((one for one in asked if (one.repository, one.package) == (repository, name)), None)
+    requirements = release.requirements if release else ()
+    return next(
+        (one for one in requirements if (one.repository, one.package) == (repository, name)), None
+    )

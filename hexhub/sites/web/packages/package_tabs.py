@@ -67,7 +67,7 @@ def _sidebar_context(
     call: Call, found: visibility.VisiblePackage, release: Release, *, of_version: bool
 ) -> Values:
     """Return the sidebar context, with downloads for the package or for one version."""
-    package, made, today = found.package, release.provenance, call.now.date()
+    package, build_provenance, today = found.package, release.provenance, call.now.date()
     with call.hub.store.view() as view:
         key = package.repository, package.name
         if of_version:
@@ -77,9 +77,9 @@ def _sidebar_context(
         owned_by = _owners(view, package)
     return {
         "owners": owned_by,
-        "provenance": provenance.summarize(made) if made else None,
-        "sources_url": provenance.repository_url(made) if made else None,
-        "run_url": provenance.run_url(made) if made else None,
+        "provenance": provenance.summarize(build_provenance) if build_provenance else None,
+        "sources_url": provenance.repository_url(build_provenance) if build_provenance else None,
+        "run_url": provenance.run_url(build_provenance) if build_provenance else None,
         "unproven": found.listed.without_ci,
         "downloads": counted.by_period(),
         "chart": chart.weekly(counted.recent, today),

@@ -41,8 +41,10 @@ async def show(call: Call) -> StreamResponse:
     return _form(call, device_codes.normalize_user_code(call.query.get("user_code")))
 
 
-def _form(call: Call, code: str, wrong: str | None = None, status: int = 200) -> Response:
-    return pages.page("sign_in/device.html", status=status, code=_dashed(code), wrong=wrong)
+def _form(call: Call, code: str, error_message: str | None = None, status: int = 200) -> Response:
+    return pages.page(
+        "sign_in/device.html", status=status, code=_dashed(code), error_message=error_message
+    )
 
 
 def _dashed(code: str) -> str:
@@ -82,7 +84,9 @@ async def show_consent(call: Call) -> StreamResponse:
     return _consent(call, _find_pending(call, call.query.get("user_code")))
 
 
-def _consent(call: Call, row: DeviceCode, wrong: str | None = None, status: int = 200) -> Response:
+def _consent(
+    call: Call, row: DeviceCode, error_message: str | None = None, status: int = 200
+) -> Response:
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, require_session(call)[0].username)
         client = oauth_clients.get_client(view, row.client)
@@ -102,7 +106,7 @@ def _consent(call: Call, row: DeviceCode, wrong: str | None = None, status: int 
             }
             for scope in row.scopes
         ],
-        wrong=wrong,
+        error_message=error_message,
     )
 
 

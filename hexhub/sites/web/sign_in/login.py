@@ -58,12 +58,12 @@ async def show(call: Call) -> StreamResponse:
     return _form(call)
 
 
-def _form(call: Call, wrong: str | None = None, status: int = 200) -> Response:
-    return form(call, return_paths.requested(call), wrong, status)
+def _form(call: Call, error_message: str | None = None, status: int = 200) -> Response:
+    return form(call, return_paths.requested(call), error_message, status)
 
 
-def form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> Response:
-    """Render the sign-in form. `back` is the return path and `wrong` is an error message."""
+def form(call: Call, back: str, error_message: str | None = None, status: int = 200) -> Response:
+    """Render the sign-in form. `back` is the return path and `error_message` is an error message."""
     provider = call.hub.auth.sso.settings
     template = "sign_in/login_sso.html" if provider else "sign_in/login.html"
     return pages.page(
@@ -73,7 +73,7 @@ def form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> 
         back=back,
         sign_in_url=return_paths.with_return("/login", back),
         name=form_text(call, "username"),
-        wrong=wrong,
+        error_message=error_message,
         registration=call.hub.registration_open,
     )
 
@@ -135,24 +135,26 @@ async def second_factor(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         link = users.find_link(view, ticket_hash, "two_factor", call.now)
     try:
-        wrong = await _verify_code(call, link.username, typed)
+        error_message = await _verify_code(call, link.username, typed)
     except TooManyRequests as error:
         return _code_form(ticket, return_paths.requested(call), str(error), 429)
-    if wrong:
-        return _code_form(ticket, return_paths.requested(call), wrong, 401)
+    if error_message:
+        return _code_form(ticket, return_paths.requested(call), error_message, 401)
     return await start_session(
         call, link.username, ticket_hash, provider_session=link.provider_session
     )
 
 
-def _code_form(ticket: str, back: str, wrong: str | None = None, status: int = 200) -> Response:
+def _code_form(
+    ticket: str, back: str, error_message: str | None = None, status: int = 200
+) -> Response:
     return pages.page(
         "sign_in/login_code.html",
         status=status,
         ticket=ticket,
         back=back,
         sign_in_url=return_paths.with_return("/login", back),
-        wrong=wrong,
+        error_message=error_message,
     )
 
 
@@ -211,7 +213,9 @@ async def show_reauthentication(call: Call) -> StreamResponse:
     return confirm_form(call, return_paths.requested(call))
 
 
-def confirm_form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> Response:
+def confirm_form(
+    call: Call, back: str, error_message: str | None = None, status: int = 200
+) -> Response:
     """Render the reauthentication form. SSO and passwordless accounts get additional methods."""
     hub, user, password = call.hub, require_session(call)[0], has_password(call)
     with hub.store.view() as view:
@@ -224,7 +228,7 @@ def confirm_form(call: Call, back: str, wrong: str | None = None, status: int = 
         else "sign_in/login_confirm_sso.html",
         status=status,
         back=back,
-        wrong=wrong,
+        error_message=error_message,
         provider=provider,
         password=password,
         factor=factor is not None,
@@ -265,11 +269,11 @@ async def confirm_by_code(call: Call) -> StreamResponse:
     if has_password(call) and (not linked or call.hub.auth.sso.settings is None):
         raise NotFound
     try:
-        wrong = await _verify_code(call, user.username, form_text(call, "code"))
+        error_message = await _verify_code(call, user.username, form_text(call, "code"))
     except TooManyRequests as error:
         return confirm_form(call, return_paths.requested(call), str(error), 429)
-    if wrong:
-        return confirm_form(call, return_paths.requested(call), wrong, 401)
+    if error_message:
+        return confirm_form(call, return_paths.requested(call), error_message, 401)
     await call.hub.store.transact(sessions.confirm, session.id, call.now)
     return pages.redirect(return_paths.requested(call))
 

@@ -101,13 +101,15 @@ async def show_reset_form(call: Call) -> StreamResponse:
     return _reset_page(call, sent=False)
 
 
-def _reset_page(call: Call, *, sent: bool, wrong: str | None = None, status: int = 200) -> Response:
+def _reset_page(
+    call: Call, *, sent: bool, error_message: str | None = None, status: int = 200
+) -> Response:
     return pages.page(
         "sign_in/password_reset.html",
         status=status,
         sent=sent,
         back=return_paths.requested(call),
-        wrong=wrong,
+        error_message=error_message,
         sends_email=call.hub.sender.enabled,
     )
 
@@ -118,7 +120,7 @@ async def send_reset_link(call: Call) -> StreamResponse:
     try:
         await account_emails.reset_password(call, form_text(call, "username"))
     except TooManyRequests as error:
-        return _reset_page(call, sent=False, wrong=str(error), status=429)
+        return _reset_page(call, sent=False, error_message=str(error), status=429)
     response = _reset_page(call, sent=True)
     return_paths.remember(call, response)
     return response

@@ -63,13 +63,15 @@ async def record_sign_in(call: Call, person: ProviderUser, username: str) -> boo
     """
     _require_current_secret(call)
     hub, token = call.hub, person.refresh_token
-    kept = sso_rechecks.encrypt_token(hub.store, hub.keys.root, token) if token else None
+    encrypted_token = sso_rechecks.encrypt_token(hub.store, hub.keys.root, token) if token else None
 
     def note(tx: Transaction) -> bool:
         issuer, subject = person.issuer, person.subject
         scim.record_claim(tx, issuer, person.directory_id, username, call.now)
         removed_groups.expire(tx, username, call.now)
-        is_open = identities.record_sign_in(tx, issuer, subject, _name(person), kept, call.now)
+        is_open = identities.record_sign_in(
+            tx, issuer, subject, _name(person), encrypted_token, call.now
+        )
         managed_accounts.record_sso_address(
             tx, call.origin, username, person.address, call.now, verified=person.address_verified
         )
@@ -221,7 +223,7 @@ async def ask_to_link(call: Call) -> StreamResponse:
 
 
 def _link_form(
-    call: Call, newcomer: UnlinkedIdentity, wrong: str | None, status: int = 200
+    call: Call, newcomer: UnlinkedIdentity, error_message: str | None, status: int = 200
 ) -> Response:
     return pages.page(
         "sign_in/sso_link.html",
@@ -229,7 +231,7 @@ def _link_form(
         provider=require_provider(call),
         name=_name(newcomer.person),
         user=require_session(call)[0],
-        wrong=wrong,
+        error_message=error_message,
     )
 
 
@@ -256,10 +258,10 @@ async def link(call: Call) -> StreamResponse:
     try:
         await call.hub.store.transact(link_with_groups)
     except Invalid as error:
-        wrong = f"This account {error.errors['identity']}."
+        error_message = f"This account {error.errors['identity']}."
         cause = "the identity or account is already linked; use hexhub user unlink"
         call.hub.auth.sso.failures.record(cause, call.now, user.username)
-        return _link_form(call, newcomer, wrong, 422)
+        return _link_form(call, newcomer, error_message, 422)
     await record_sign_in(call, person, user.username)
     response = pages.redirect(newcomer.back)
     sso_cookie.clear(call, response)
@@ -281,7 +283,7 @@ def _unlink_problem(call: Call) -> str | None:
     return None
 
 
-def _settings_page(call: Call, wrong: str | None, status: int = 200) -> Response:
+def _settings_page(call: Call, error_message: str | None, status: int = 200) -> Response:
     settings, user = require_provider(call), require_session(call)[0]
     with call.hub.store.view() as view:
         identity = identities.of_user(view, user.username)
@@ -293,7 +295,7 @@ def _settings_page(call: Call, wrong: str | None, status: int = 200) -> Response
         provider=settings,
         identity=identity,
         unlink_problem=_unlink_problem(call),
-        wrong=wrong,
+        error_message=error_message,
     )
 
 

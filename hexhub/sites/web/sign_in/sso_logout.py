@@ -51,31 +51,31 @@ async def sign_out(call: Call) -> StreamResponse:
     if not isinstance(token, str):
         raise BadToken("logout_token is missing")
     claims = await hub.auth.issuers.get(settings.issuer).verify(token, settings.client_id)
-    told = openid.parse_logout(claims)
+    logout = openid.parse_logout(claims)
     await auth.sync_permissions(call)
-    usernames = await _affected_users(call, settings.issuer, told)
-    spent = hashlib.sha256(f"logout\0{settings.issuer}\0{told.token_id}".encode()).hexdigest()
-    await hub.store.transact(_revoke_sessions, call.origin, usernames, told, spent, call.now)
+    usernames = await _affected_users(call, settings.issuer, logout)
+    spent = hashlib.sha256(f"logout\0{settings.issuer}\0{logout.token_id}".encode()).hexdigest()
+    await hub.store.transact(_revoke_sessions, call.origin, usernames, logout, spent, call.now)
     return Response(status=200)
 
 
-async def _affected_users(call: Call, issuer: str, told: Logout) -> list[str]:
+async def _affected_users(call: Call, issuer: str, logout: Logout) -> list[str]:
     """Return the affected usernames. A token may identify only a session."""
-    if told.subject is not None:
+    if logout.subject is not None:
         with call.hub.store.view() as view:
-            identity = identities.find(view, issuer, told.subject)
+            identity = identities.find(view, issuer, logout.subject)
         return [identity.username] if identity else []
     found = []
     async for rows in table_scans.rows(call.hub.store, Session, pause_s=0):
-        found += [row.owner for row in rows if row.provider_session == told.session]
+        found += [row.owner for row in rows if row.provider_session == logout.session]
     return [owner.partition(":")[2] for owner in dict.fromkeys(found)]
 
 
 def _revoke_sessions(
-    tx: Transaction, origin: Origin, usernames: list[str], told: Logout, spent: str, now: datetime
+    tx: Transaction, origin: Origin, usernames: list[str], logout: Logout, spent: str, now: datetime
 ) -> None:
     if tx.get(SpentToken, spent) is not None:
         raise BadToken("the token has already been used (jti)")
-    tx.put(SpentToken(id=spent, expires_at=told.until))
+    tx.put(SpentToken(id=spent, expires_at=logout.until))
     for username in usernames:
-        sessions.revoke_after_sso_logout(tx, origin, username, told.session, now)
+        sessions.revoke_after_sso_logout(tx, origin, username, logout.session, now)

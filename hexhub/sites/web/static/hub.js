@@ -76,7 +76,7 @@ document.addEventListener("keydown", (event) => {
 
 if (field && hits) {
   let waiting = 0;
-  let asked = null;
+  let controller = null;
   let chosen = -1;
 
   const close = () => {
@@ -132,11 +132,11 @@ if (field && hits) {
   };
   const ask = async () => {
     const text = field.value.trim();
-    if (asked) asked.abort();
+    if (controller) controller.abort();
     if (text.length < 2) return close();
-    asked = new AbortController();
+    controller = new AbortController();
     try {
-      const answer = await fetch(`/search.json?q=${encodeURIComponent(text)}`, { signal: asked.signal });
+      const answer = await fetch(`/search.json?q=${encodeURIComponent(text)}`, { signal: controller.signal });
       if (answer.ok && document.activeElement === field) show(await answer.json());
     } catch (error) {
       if (error.name !== "AbortError") close();

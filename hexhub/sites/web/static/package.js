@@ -36,15 +36,15 @@ if (finder) {
   // Without a search, the server would return the Files tab's tree instead of the sidebar's.
   const initial = input.defaultValue ? null : document.querySelector(results);
   let waiting = 0;
-  let asked = null;
+  let controller = null;
   const find = async () => {
-    if (asked) asked.abort();
-    asked = new AbortController();
+    if (controller) controller.abort();
+    controller = new AbortController();
     if (initial && !input.value.trim()) return document.querySelector(results).replaceWith(initial);
     const address = new URL(finder.action);
     if (input.value.trim()) address.searchParams.set("find", input.value);
     try {
-      const answer = await fetch(address, { headers: { Accept: "text/html" }, signal: asked.signal });
+      const answer = await fetch(address, { headers: { Accept: "text/html" }, signal: controller.signal });
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
       const found = page.querySelector(results);
       if (found) document.querySelector(results).replaceWith(found);

@@ -46,7 +46,7 @@ async def index(call: Call) -> StreamResponse:
 
 
 async def _page(
-    call: Call, errors: Errors, *, status: int = 200, made: object = None
+    call: Call, errors: Errors, *, status: int = 200, created: object = None
 ) -> StreamResponse:
     store, user = call.hub.store, require_session(call)[0]
     owner = f"user:{user.username}"
@@ -74,7 +74,7 @@ async def _page(
         presets=[*api_key_forms.preset_options(presets), (CUSTOM, "Custom permissions")],
         packages=packages,
         errors=form_errors.field_messages(errors, resource="permissions", domain="permissions"),
-        made=made,
+        created=created,
         may_set_up=user.admin,
         in_use=api_key_forms.format_usage(live, uses, call.now),
         once=call.hub.new_token(),
@@ -99,7 +99,7 @@ async def create(call: Call) -> StreamResponse:
     try:
         secret, key = api_key_forms.idempotent_secret(call)
         if key is None:
-            made = await hub.store.transact(
+            new_key = await hub.store.transact(
                 keys.create,
                 call.origin,
                 f"user:{require_session(call)[0].username}",
@@ -110,10 +110,10 @@ async def create(call: Call) -> StreamResponse:
                 call.now,
                 in_browser=True,
             )
-            key = made
+            key = new_key
     except Invalid as error:
         return await _page(call, error.errors, status=422)
-    return await _page(call, {}, made={"name": key.name, "secret": secret})
+    return await _page(call, {}, created={"name": key.name, "secret": secret})
 
 
 def _permissions(call: Call) -> list[dict[str, str | None]]:

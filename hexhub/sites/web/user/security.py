@@ -49,7 +49,7 @@ async def show(call: Call) -> StreamResponse:
         "user/dashboard_security.html",
         factor=factor,
         required=call.hub.require_two_factor,
-        wrong=None,
+        error_message=None,
         back=enrollment.return_path(call),
     )
 
@@ -82,7 +82,7 @@ def _pending(call: Call) -> TwoFactor | None:
     return factor if factor is not None and not factor.confirmed else None
 
 
-def _setup(call: Call, factor: TwoFactor, wrong: str | None, status: int = 200) -> Response:
+def _setup(call: Call, factor: TwoFactor, error_message: str | None, status: int = 200) -> Response:
     secret = otp.decrypt_secret(call.hub, factor)
     address = one_time_password.provisioning_uri(secret, factor.username, _issuer(call.hub))
     drawing = segno.make(address, error="m", micro=False).svg_inline(
@@ -95,7 +95,7 @@ def _setup(call: Call, factor: TwoFactor, wrong: str | None, status: int = 200) 
         drawing=Markup(drawing),
         secret=grouped,
         address=address,
-        wrong=wrong,
+        error_message=error_message,
         back=enrollment.return_path(call),
     )
 
@@ -166,7 +166,7 @@ async def turn_off(call: Call) -> StreamResponse:
             status=422,
             factor=factor,
             required=call.hub.require_two_factor,
-            wrong=WRONG,
+            error_message=WRONG,
         )
     await call.hub.store.transact(two_factor.disable, call.origin, user.username, call.now)
     return pages.redirect(_status_page(call))
