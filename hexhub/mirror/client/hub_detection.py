@@ -11,6 +11,7 @@ from hexhub.errors import HubError, NotFound
 from hexhub.mirror.client.upstream import SMALL, Fetched, Upstream
 
 HUB_KEY_TYPE = "application/x-pem-file"
+MISSES_MAX = 5
 
 
 class HubDetection:
@@ -19,7 +20,7 @@ class HubDetection:
         # A hub signs its merged repository itself, so hex.pm's key identifies a plain mirror.
         self.is_hub = upstream.settings.has_hub_url and has_own_key
         self._is_decided = not self.is_hub
-        self._was_missing = False
+        self._misses = 0
         self._served = -1
         """The number of valid responses after the last attempt."""
 
@@ -30,10 +31,10 @@ class HubDetection:
         try:
             is_hub = await self._upstream.fetch("repo", "public_key", _is_hub_key, size_max=SMALL)
         except NotFound:
-            # A proxy whose hub is stopped responds like this too, but serves no file in between.
-            if self._was_missing:
-                self.is_hub, self._is_decided = False, True
-            self._was_missing = True
+            # A proxy whose hub is stopped responds like this too, but it does not serve files
+            # between many attempts. One with a faulty backend may, so this is never final.
+            self._misses += 1
+            self.is_hub = self._misses < MISSES_MAX
         except HubError:
             pass
         else:

@@ -13,7 +13,9 @@ from hexhub.errors import NotFound
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
+from hexhub.mirror.client.hub_detection import MISSES_MAX
 from hexhub.mirror.signatures import verification
+from hexhub.sites import repo
 from tests.hexhub.domain.catalog.test_advisories import put
 from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
@@ -135,6 +137,25 @@ async def test_the_lists_of_a_paused_hub_prove_no_absence(world, rules):
         assert await gate(world.branch.hub.nobody, "oak", version) == {expected}
 
 
+async def detect(node, attempts):
+    mirror = node.hub.hub.mirror
+    for _ in range(attempts):
+        await mirror.verified.lists(timedelta())
+        await mirror.detection.update()
+    return mirror.detection.is_hub
+
+
+async def test_a_key_that_was_missing_can_still_prove_a_hub(world, monkeypatch):
+    def missing(*_):
+        raise NotFound
+
+    with monkeypatch.context() as patch:
+        patch.setattr(repo, "_pem_response", missing)
+        node = await world.start_branch(world.central)
+        assert [await detect(node, 1), await detect(node, MISSES_MAX)] == [True, False]
+    assert await detect(node, 1)
+
+
 @pytest.mark.parametrize("kind", ["plain mirror", "own key", "unpublished key"])
 async def test_another_registry_at_the_url_of_a_hub_is_not_a_hub(world, monkeypatch, kind):
     upstream = world.upstream
@@ -149,10 +170,8 @@ async def test_another_registry_at_the_url_of_a_hub_is_not_a_hub(world, monkeypa
     node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo")
     await add_rules(node, "retired")
     path, user = "/repo/tarballs/oak-1.0.0.tar", node.hub.nobody
-    await node.hub.hub.mirror.detection.update()
     assert (await user.get(path)).status == 200
-    await node.hub.hub.mirror.flush()
-    await node.hub.hub.mirror.detection.update()
+    await detect(node, MISSES_MAX)
     missing = await gate(user, "oak", "9.0.0")
     upstream.statuses["/repo/packages/oak"] = 403
     await world.advance(hours=2)
@@ -166,7 +185,7 @@ async def test_error_pages_do_not_disprove_a_hub(world):
         return Response(status=status, text="maintenance")
 
     node = await world.start("proxied", upstream_repo_url=f"{world.upstream.url}/repo")
-    for number, status in enumerate([404, 200, 404, 200, 403, 403]):
+    for number, status in enumerate([404, 200, 403] * MISSES_MAX):
         world.upstream.outage = partial(page, status)
         await node.hub.hub.mirror.detection.update()
         await node.hub.nobody.get(f"/repo/packages/other{number}")
