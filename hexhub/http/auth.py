@@ -28,7 +28,7 @@ from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import Grant
 from hexhub.hub import Hub
 from hexhub.limits.failed_attempts import SIGN_IN
-from hexhub.schema import Key, Membership, Session, Token, User
+from hexhub.schema import PUBLIC, Key, Membership, Session, Token, User
 
 GRANT_TTL_S = 60.0
 """How long a permission may be cached while the rows that grant it are unchanged."""
@@ -102,6 +102,8 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
     The grant expires with the credential, when a row that grants the permission changes, and within
     a minute, so that the credential's last use is recorded. Returns None for a password.
     """
+    if repository != PUBLIC and permissions.is_restricted(actor):
+        return None  # it would also cover the packages that other callers have cached
     hub, rows = call.hub, []
     ends: list[float | None] = [call.now.timestamp() + GRANT_TTL_S]
     with hub.store.view() as view:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from cluster import ClusterError, View
-from hexhub.domain.accounts import users, viewers
+from hexhub.domain.accounts import permissions, users, viewers
 from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
 from hexhub.formats.text.control_characters import for_terminal
@@ -26,7 +26,12 @@ def describe(call: Call) -> str | None:
     repository = path.get("repository", PUBLIC).removeprefix("hexpm:")
     organization = path.get("organization", repository)
     with suppress(ClusterError), call.hub.store.view() as view:
-        if organization not in (PUBLIC, *viewers.repositories(view, call.viewer)):
+        visible = viewers.repositories(view, call.viewer)
+        if organization not in (
+            PUBLIC,
+            *visible,
+            *permissions.fetchable_packages(view, call.actor),
+        ):
             return f"There is no organization {_truncate(organization)}, or you are not a member."
         if "name" in path and (text := _package(view, call, repository)) is not None:
             return text

@@ -38,7 +38,8 @@ class Access:
     With `credentials`, anonymous callers get a 401.
     `permission` is the API permission that a key needs, `read` or `write`. Flags also admit a key
     for this `package`, for organization `administration`, from trusted `publishing` of this
-    package, or for the `project` in the path.
+    package, or for the `project` in the path. A publish-only key is admitted for `publishing` and
+    `retiring`.
     """
 
     name: str
@@ -47,6 +48,7 @@ class Access:
     package: bool = False
     administration: bool = False
     publishing: bool = False
+    retiring: bool = False
     project: bool = False
     verified: bool = True
     operator: bool = False

@@ -61,6 +61,7 @@ async def profile(call: Call) -> StreamResponse:
         raise Unauthenticated("this key cannot fetch packages")
     with hub.store.view() as view:
         organizations = _organizations(view, actor)
+        packages = permissions.fetchable_packages(view, actor)
         vendors = [
             {
                 "name": row.name,
@@ -77,7 +78,8 @@ async def profile(call: Call) -> StreamResponse:
         {
             "fingerprint": hub.keys.fingerprint,
             "has_upstream": hub.mirror is not None,
-            "organizations": organizations,
+            "organizations": [*organizations, *packages],
+            "packages": packages,
             "vendors": vendors,
             "reads_api": not actor.anonymous and permissions.allows(actor, "api", "read"),
             "expires_at": int(expiry.timestamp()) if expiry else None,
@@ -88,7 +90,9 @@ async def profile(call: Call) -> StreamResponse:
 
 def _organizations(view: View, actor: Actor) -> list[str]:
     names = viewers.repositories(view, viewers.authenticated(actor))
-    return [name for name in names if name != PUBLIC and permissions.may_fetch(view, actor, name)]
+    return [
+        name for name in names if name != PUBLIC and permissions.may_fetch(view, actor, name, None)
+    ]
 
 
 def _describe_key(actor: Actor) -> str:

@@ -63,7 +63,9 @@ async def _authorize(call: Call) -> None:
         if not (
             permissions.may_fetch_public(call.actor)
             if repository == PUBLIC
-            else permissions.may_fetch(view, call.actor, repository)
+            else permissions.may_fetch(
+                view, call.actor, repository, call.path["name"].removesuffix(".git")
+            )
         ):
             raise NotFound(NOT_FOUND)  # a 401 would make Git erase a valid stored key
 

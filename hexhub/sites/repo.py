@@ -88,7 +88,7 @@ async def _require_fetch(call: Call) -> None:
         allowed = (
             permissions.may_fetch_public(actor) or mirrored
             if repository == PUBLIC
-            else permissions.may_fetch(view, actor, repository)
+            else permissions.may_fetch(view, actor, archives.repository(call), _package(call))
         )
     if not allowed:
         if actor.anonymous and client_workarounds.handles_auth_errors(call.user_agent):
@@ -96,6 +96,11 @@ async def _require_fetch(call: Call) -> None:
         raise NotFound
     call.actor = actor
     call.cache_grant = auth.cache_grant(call, actor, "fetch", repository)
+
+
+def _package(call: Call) -> str | None:
+    """Return the requested package; None for a list, a policy or a key."""
+    return call.path.get("name") or call.path.get("file", "").partition("-")[0] or None
 
 
 async def _actor(call: Call) -> Actor:

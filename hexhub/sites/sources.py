@@ -351,20 +351,18 @@ async def _plan(call: Call) -> DownloadPlan:
             raise NotFound("Only repositories with an HTTP or HTTPS URL are mirrored.")
         return await call.hub.sources.plan_commit(url, version, call.query.get("directory", ""))
     repository, name = source_content.parse_package(call.hub, name)
-    viewer = call.viewer if repository == PUBLIC else await _require_fetch(call, repository)
+    viewer = call.viewer if repository == PUBLIC else await _require_fetch(call, repository, name)
     return await source_content.plan_release(call.hub, viewer, repository, name, version)
 
 
-async def _require_fetch(call: Call, repository: str) -> Viewer:
-    """Raise NotFound, as for an unknown repository, unless the caller may download its packages."""
+async def _require_fetch(call: Call, repository: str, name: str) -> Viewer:
+    """Raise NotFound, as for an unknown repository, unless the caller may download the package."""
     if auth.header(call) is None:
         raise NotFound
     await auth.sync_permissions(call)
     actor = await auth.repository_actor(call)
     with call.hub.store.view() as view:
-        if not permissions.may_fetch(
-            view, actor, permissions.governing_repository(view, repository)
-        ):
+        if not permissions.may_fetch(view, actor, repository, name):
             raise NotFound
     return viewers.authenticated(actor)
 

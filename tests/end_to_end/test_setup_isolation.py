@@ -181,6 +181,22 @@ def test_a_project_without_a_selector_fails_the_status_and_does_not_publish_to_h
     assert {each.host for each in laptop.requests if each.path.startswith("/api")} == {HUB}
 
 
+def test_limited_keys_build_and_publish(world, laptop):
+    key = world.key(HUB, "fetch:acme/ex_core", "fetch:acme/erl_core")
+    laptop.enter(".").set_up(key=key)
+    assert "erl_core is a package of acme" in laptop.enter("work").try_run(f"{SAVED} status").text
+    laptop.run(f"{SAVED} acme --yes --no-install && {SAVED} status")
+    laptop.assert_uses(HUB)
+    laptop.run("mix do deps.get + compile && rebar3 compile")
+
+    laptop.enter("open_source").set_up(key=key)
+    publish = world.block("mix, Laptop, Publish a package: Publish")
+    key = world.key(HUB, "releases", "repositories")
+    assert "published" in laptop.run(
+        f"mix deps.get\n{publish.replace('=KEY', '=' + key)} --replace"
+    )
+
+
 def test_a_whole_machine_includes_the_rebar3_that_mix_starts(world, laptop):
     personal = laptop.personal_files()
     laptop.run(f"export HUB_KEY={world.key()}\n{world.block('mix, CI: Run')}\n{SAVED} status")

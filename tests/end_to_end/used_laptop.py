@@ -90,8 +90,8 @@ class World:
         headers = {"content-type": "application/vnd.hex+erlang"}
         return status, headers, negotiation.encode(token, negotiation.ERLANG)
 
-    def key(self, host=HUB, permission="repository:acme"):
-        secret = self.hubs[host].create_key("mara", permission)
+    def key(self, host=HUB, permission="repository:acme", *more):
+        secret = self.hubs[host].create_key("mara", permission, *more)
         self.secrets[host].add(secret)
         return secret
 

@@ -50,7 +50,7 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     "packages",
     multiple=True,
     metavar="[ORG/]NAME",
-    help="Limit --preset publish to this existing package. Repeatable.",
+    help="Limit --preset fetch-packages or publish to this existing package. Repeatable.",
 )
 @click.option(
     "--permission",
@@ -58,6 +58,7 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     multiple=True,
     metavar="DOMAIN[:RESOURCE]",
     help="api, api:read, api:write, package:NAME, repositories, repository:ORG, docs:ORG, "
+    "fetch:ORG/NAME (fetch one package), releases (publish and retire), "
     "project:ORG/NAME (upload a lock file), mcp (coding assistants), hub (hub configuration), "
     "admin and admin:read (remote administration), or "
     "organization (administer the organization that owns the key). Repeatable. "
@@ -89,6 +90,8 @@ def key_create(
     }
     value = options.request("POST", "/keys", body=body | owner)
     show(value, as_json, value["secret"])
+    for warning in value.get("warnings", ()):
+        click.echo(f"warning: {warning}", err=True)
 
 
 def _expand_preset(
@@ -97,8 +100,10 @@ def _expand_preset(
     """Return the preset's permissions. Expanding it here also works with hubs of older releases."""
     if (preset == key_presets.PROJECT) != bool(project):
         raise click.UsageError("--preset project and --project NAME must be used together")
-    if packages and preset != key_presets.PUBLISH:
-        raise click.UsageError("--package requires --preset publish")
+    if packages and preset not in (key_presets.PUBLISH, key_presets.FETCH_PACKAGES):
+        raise click.UsageError("--package requires --preset publish or --preset fetch-packages")
+    if preset == key_presets.FETCH_PACKAGES and not packages:
+        raise click.UsageError("--preset fetch-packages requires --package NAME")
     if preset is None:
         return []
     if org is None and preset not in key_presets.PERSONAL:

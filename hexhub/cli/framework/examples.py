@@ -47,7 +47,8 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "job attach": ("JOB_ID",),
     "job stop": ("JOB_ID",),
     "key create": (
-        "laptop --user mara --preset publish --expires 90d",
+        "laptop --user mara --preset publish-only --expires 90d",
+        "contractor --org acme --preset fetch-packages --package core",
         "ci --org acme --preset fetch",
         "docs --org acme --permission docs:acme",
     ),

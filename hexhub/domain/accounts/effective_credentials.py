@@ -122,6 +122,6 @@ def _remaining_permissions(
 
 def _targets_organization(permission: Permission, organization: str) -> bool:
     resource = permission.resource or ""
-    if permission.domain in ("package", "project", "feed", "badge"):
+    if permission.domain in ("package", "fetch", "project", "feed", "badge"):
         return resource.startswith(f"{organization}/")
     return permission.domain in ("repository", "docs") and resource == organization

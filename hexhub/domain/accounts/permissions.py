@@ -35,9 +35,12 @@ from hexhub.schema import (
 ASSISTANT = "mcp"
 """The permission to read packages and docs through the MCP server only."""
 HUB_CONFIG = actors.HUB_CONFIG
+FETCH = actors.FETCH
+RELEASES = "releases"
+"""The permission to publish and retire releases, without any other API write."""
 DOMAINS = (
     *("api", "package", "repository", "repositories", "docs"),
-    *(ADMINISTERS, "project", ASSISTANT, HUB_CONFIG, scopes.ADMIN),
+    *(ADMINISTERS, "project", ASSISTANT, HUB_CONFIG, scopes.ADMIN, FETCH, RELEASES),
 )
 LEVELS = ("maintainer", "full")
 ROLE_OF_LEVEL = {"maintainer": "write", "full": "admin"}
@@ -67,8 +70,28 @@ def allows(actor: Actor, domain: str, resource: str | None = None) -> bool:
             _grants(given.domain, given.resource, domain, resource) for given in of_job(actor)
         )
         return granted and (actor.token is None or _carries(actor.token, domain, resource))
+    if is_restricted(actor):
+        # Hex requests a token for the whole repository, so its scope must not grant that.
+        repository, _, package = (resource or "").partition("/")
+        return domain == FETCH and (repository, package) in named_packages(actor)
     credential = actor.credential
     return credential is None or _carries(credential, domain, resource)
+
+
+def is_restricted(actor: Actor) -> bool:
+    """Whether the credential is a key for named packages, or one of its tokens."""
+    key = actor.key or actor.exchanged_key
+    return key is not None and any(given.domain == FETCH for given in key.permissions)
+
+
+def named_packages(actor: Actor) -> list[tuple[str, str]]:
+    """Return the repository and name of each package that a restricted credential names."""
+    key, token, found = actor.key or actor.exchanged_key, actor.token, []
+    for given in key.permissions if key else ():
+        repository, _, package = (given.resource or "").partition("/")
+        if given.domain == FETCH and (token is None or _carries(token, "repository", repository)):
+            found.append((repository, package))
+    return found
 
 
 def _may_hold_admin(actor: Actor) -> bool:
@@ -106,8 +129,10 @@ def may_delegate(actor: Actor, given: Permission, organization: str | None) -> b
     if allows(actor, given.domain, given.resource):
         return True
     match given.domain:
-        case "package" | "project":
+        case "package" | "project" | "releases":
             return writes
+        case "fetch":
+            return may_delegate_fetch(actor, str(given.resource).partition("/")[0])
         case "organization":  # A user administers through `api:write`.
             return writes and actor.user is not None
         case "repository" | "docs":
@@ -161,7 +186,7 @@ def _grants(given: str, given_resource: str | None, domain: str, resource: str |
             return given == "package" and given_resource in (None, resource)
         case "admin":
             return given == domain and given_resource in (None, resource)
-        case "repositories" | "mcp" | "hub":
+        case "repositories" | "mcp" | "hub" | "releases":
             return given == domain
         case "repository":
             return given == "repositories" or (given == "repository" and given_resource == resource)
@@ -194,14 +219,15 @@ def require_write(
     *,
     administration: bool = False,
     publishes: str | None = None,
+    releases: bool = False,
 ) -> None:
     """Raise 401 unless the credential grants API writes, or writes to `package`.
 
     With `administration`, an organization key's `organization` permission is sufficient. With
     `publishes`, so is a CI job's permission for that package, which need not exist yet. Packages
-    are written as `repository/name`.
+    are written as `repository/name`. With `releases`, so is that permission.
     """
-    if allows(actor, "api", "write"):
+    if allows(actor, "api", "write") or (releases and allows(actor, RELEASES)):
         return
     if publishes is not None and allows(actor, PUBLISH, publishes):
         return
@@ -271,8 +297,13 @@ def has_role(view: View, actor: Actor, organization: str, role: str) -> bool:
     """Whether the actor is the organization, or a member with at least this role.
 
     An organization key has the write role, and the admin role only with the `organization`
-    permission. A CI job has no membership: its publishers name its repositories.
+    permission. A CI job has no membership: its publishers name its repositories. A restricted
+    credential has no role, so that every check of a whole organization refuses it.
     """
+    return not is_restricted(actor) and _owner_has_role(view, actor, organization, role)
+
+
+def _owner_has_role(view: View, actor: Actor, organization: str, role: str) -> bool:
     if actor.is_job:
         if role == "read":
             return organization in job_repositories(actor)
@@ -320,13 +351,26 @@ def may_fetch_public(actor: Actor) -> bool:
     return not given or any((each.domain, each.resource) not in limited for each in given)
 
 
-def may_fetch(view: View, actor: Actor, repository: str) -> bool:
-    """Whether the actor may download from an organization's repository."""
+def may_fetch(view: View, actor: Actor, repository: str, package: str | None) -> bool:
+    """Whether the actor may download a package of an organization or a vendor, or (None) all."""
     if actor.anonymous:
         return False
+    if is_restricted(actor):
+        is_named = (repository, package) in named_packages(actor)
+        return is_named and _owner_has_role(view, actor, repository, "read")
+    repository = governing_repository(view, repository)
     if not allows(actor, "repository", repository):
         return False
     return has_access(view, actor, repository, "read")
+
+
+def fetchable_packages(view: View, actor: Actor) -> dict[str, list[str]]:
+    """Return the packages that a restricted credential may download, by organization."""
+    found: dict[str, list[str]] = {}
+    for repository, package in sorted(named_packages(actor)):
+        if _owner_has_role(view, actor, repository, "read"):
+            found.setdefault(repository, []).append(package)
+    return found
 
 
 def is_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> bool:
@@ -381,7 +425,8 @@ def _require_continued_access(view: View, actor: Actor, package: str) -> None:
 
 
 def _writes(key: Key, package: str) -> bool:
-    return _carries(key, "api", "write") or _carries(key, "package", package)
+    sufficient = (("api", "write"), ("package", package), (RELEASES, None))
+    return any(_carries(key, *each) for each in sufficient)
 
 
 def _owns(view: View, actor: Actor, owner: Owner, level: str, role: str) -> bool:

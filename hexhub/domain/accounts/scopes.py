@@ -133,6 +133,8 @@ def _allowed(given: Permission) -> tuple[str, ...]:
             return ("api:read",)
         case "repository" | "docs" | "organization" as domain, str(name):
             return (f"{domain}:{name}",)
+        case actors.FETCH, str(package):  # the key continues to restrict the token
+            return (f"repository:{package.partition('/')[0]}",)
     return ()
 
 

@@ -38,6 +38,8 @@ def may_see(view: View, viewer: Viewer, repository: str, package: str | None) ->
         return True
     if viewer.actor.anonymous:
         return viewer.anonymous.reads(repository)
+    if repository != PUBLIC and permissions.is_restricted(viewer.actor):
+        return permissions.may_fetch(view, viewer.actor, repository, package)
     return repository == PUBLIC or permissions.has_access(view, viewer.actor, repository, "read")
 
 

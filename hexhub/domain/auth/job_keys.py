@@ -4,7 +4,7 @@ Anyone can name any source repository in a publisher, so one job may match publi
 owners. The job gets one secret, stored as one key row per owner. Each owner sees and revokes only
 its own row.
 
-A job has no memberships, only `Actor.job`. Its API reads are denied unless `JOB_READS` in
+A job has no memberships, only `Actor.job`. Its API reads are denied unless `PUBLISHER_READS` in
 `sites/api/access.py` lists the route.
 """
 

@@ -27,6 +27,15 @@ ADMIN_NOT_GRANTABLE = (
     "The admin permissions cannot be granted through this endpoint. "
     "Use hexhub key create, or create the key on the website."
 )
+FETCH_ALONE = (
+    "a key for named packages cannot have other permissions, which would reveal more packages; "
+    "create a second key"
+)
+NOT_PRIVATE = "name a private package as ORGANIZATION/PACKAGE; the key can fetch all public ones"
+NEW_IN_0_6 = {
+    permissions.FETCH: "keys for named packages",
+    permissions.RELEASES: "publish-only keys",
+}
 ONLY_ADMINISTRATORS = (
     "only administrators of the organization can create keys with access beyond its repository; "
     "request the permission repository:{}"
@@ -41,7 +50,16 @@ def parse_requested(view: View, owner: str, requested: object) -> tuple[Permissi
         raise Invalid({"permissions": "expected type list(map)"})
     if len(requested) > PERMISSIONS_MAX:
         raise Invalid({"permissions": f"should have at most {PERMISSIONS_MAX} item(s)"})
-    return tuple(_permission(view, owner, item) for item in requested)
+    given = tuple(_permission(view, owner, item) for item in requested)
+    require_combinable(given)
+    return given
+
+
+def require_combinable(given: Iterable[Permission]) -> None:
+    """Raise Invalid if one key must not have all of these permissions."""
+    domains = {each.domain for each in given}
+    if permissions.FETCH in domains and len(domains) > 1:
+        raise Invalid({"permissions": FETCH_ALONE})
 
 
 def require_grantable(
@@ -52,6 +70,8 @@ def require_grantable(
     An organization key outlives its creator, so `write` members may only create keys that fetch or
     publish in the organization's repository. `in_browser` means a recently authenticated session.
     """
+    for domain in sorted(NEW_IN_0_6.keys() & {each.domain for each in given}):
+        cluster_version.require(view, "0.6.0", NEW_IN_0_6[domain])
     if any(each.domain == scopes.ADMIN for each in given):
         if not (origin.operator or in_browser):
             raise Forbidden(ADMIN_NOT_GRANTABLE)
@@ -89,7 +109,7 @@ def _within_repository(given: Permission, organization: str) -> bool:
             "repository" | "docs" | "repositories" | permissions.ASSISTANT
         ):  # an organization key reaches only its own repository
             return True
-        case "package" | "project":
+        case "package" | "project" | permissions.FETCH:
             return str(given.resource).startswith(f"{organization}/")
     return False
 
@@ -139,6 +159,7 @@ def _shape_problem(domain: object, resource: object) -> Errors | None:
         "repositories": resource is None,
         permissions.ASSISTANT: resource is None,
         permissions.HUB_CONFIG: resource is None,
+        permissions.RELEASES: resource is None,
     }.get(str(domain), resource is not None)
     return None if valid else {"resource": RESOURCE_INVALID}
 
@@ -163,6 +184,14 @@ def _access_problem(view: View, owner: str, domain: str, resource: str | None) -
             and organizations.role_of(view, organization, name) is not None
         )
         return None if allowed else NO_ACCESS
+    if domain == permissions.FETCH:
+        repository, _, package = str(resource).partition("/")
+        if repository == PUBLIC or not package:
+            return NOT_PRIVATE
+        is_member = _access_problem(view, owner, "repository", repository) is None
+        if is_member and view.get(Package, repository, package) is not None:
+            return None
+        return f"the package {resource!s:.100} does not exist, or the key's owner cannot fetch it"
     if domain == "package":
         repository, _, package = str(resource).partition("/")
         actor = Actor(organization=name) if kind == "org" else Actor(user=users.find(view, name))

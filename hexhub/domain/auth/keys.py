@@ -136,6 +136,7 @@ def grant(
     key_permissions.require_grantable(tx, origin, owner, [given])
     if given in key.permissions:
         return key
+    key_permissions.require_combinable((*key.permissions, given))
     if len(key.permissions) >= key_permissions.PERMISSIONS_MAX:
         raise Invalid(
             {"permissions": f"should have at most {key_permissions.PERMISSIONS_MAX} item(s)"}

@@ -64,6 +64,6 @@ def _generation(view: View, owner: str) -> int:
 
 
 def _is_permitted(key: Key, scope: str) -> bool:
-    if key.provenance is not None:  # a CI job's grants are checked with its principal
-        return True
+    if key.provenance is not None or permissions.is_restricted(Actor(key=key)):
+        return True  # a CI job's grants and a key's packages are checked with the principal
     return permissions.allows(Actor(key=key), "repository", scope.partition(":")[2])

@@ -10,13 +10,18 @@ from collections.abc import Sequence
 from hexhub.errors import Invalid
 
 FETCH, PUBLISH, PROJECT, ORG_ADMIN = "fetch", "publish", "project", "org-admin"
+FETCH_PACKAGES, PUBLISH_ONLY = "fetch-packages", "publish-only"
 LABELS = {
     FETCH: "Fetch packages",
-    PUBLISH: "Fetch and publish packages",
+    FETCH_PACKAGES: "Fetch only named private packages",
+    PUBLISH_ONLY: "Fetch and publish packages (recommended)",
+    PUBLISH: "Fetch, publish and make other API changes",
     PROJECT: "Upload lock files for one project",
     ORG_ADMIN: "Fetch, publish and administer the organization",
 }
-PERSONAL = (FETCH, PUBLISH, PROJECT)
+NEED_ORGANIZATION = (FETCH_PACKAGES, PROJECT)
+PUBLISHING = (PUBLISH_ONLY, PUBLISH)
+PERSONAL = (FETCH, FETCH_PACKAGES, *PUBLISHING, PROJECT)
 """A personal key needs no `org-admin`: with `api:write`, it has its user's roles."""
 
 
@@ -26,15 +31,21 @@ def expand(
     """Return a preset's permissions as `DOMAIN[:RESOURCE]`. Raises Invalid.
 
     Without `organization`, the key fetches from all of its owner's organizations. `project`
-    applies to the `project` preset, and `packages` limits the `publish` preset.
+    applies to the `project` preset, and `packages` limits `fetch-packages` and `publish`.
     """
     if preset not in LABELS:
         raise Invalid({"preset": f"choose one of {', '.join(LABELS)}"})
     if preset == PROJECT:
         return [f"project:{_qualify(project, organization)}"]
+    if preset == FETCH_PACKAGES:
+        if not packages:
+            raise Invalid({"packages": "name at least one package"})
+        return [f"fetch:{_qualify(name, organization)}" for name in packages]
     fetch = f"repository:{organization}" if organization else "repositories"
     if preset == FETCH:
         return [fetch]
+    if preset == PUBLISH_ONLY:
+        return ["releases", fetch]
     if preset == PUBLISH and packages:
         return [*(f"package:{_qualify(name, organization)}" for name in packages), fetch]
     return ["api:write", fetch, *(["organization"] if preset == ORG_ADMIN else [])]

@@ -35,6 +35,7 @@ ORGANIZATION_ADMIN = Access(
 )
 MAINTAINER = Access("owners, maintainers included", permission="write", package=True)
 DOCS_PUBLISHER = replace(MAINTAINER, publishing=True)
+RETIRER = replace(MAINTAINER, retiring=True)
 FULL_OWNER = Access("full owners", permission="write", package=True, administration=True)
 PROJECT_READER = Access(
     "members of the organization", credentials=True, permission="read", project=True
@@ -48,10 +49,15 @@ PROJECT_WRITER = Access(
 PROJECT_REMOVER = replace(PROJECT_WRITER, project=False)
 HUB_CONFIG = Access("administrators of the hub, with a key for its set-up", credentials=True)
 
-JOB_READS = re.compile(
-    r"(/api)?(/users/me|/check|/repos/\{repository}/staged|(/repos/\{repository})?/packages"
-    r"(/\{name}(/releases/\{version}(/provenance|/download|/docs|/docs/download)?)?)?)"
+PACKAGE_READS = re.compile(
+    r"(/api)?(/repos/\{repository})?/packages/\{name}"
+    r"(/releases/\{version}(/provenance|/download|/docs|/docs/download)?)?"
 )
-"""The route patterns that a CI job may read, which a build or a publishing client needs."""
+"""The route patterns that a key for named packages may read."""
+PUBLISHER_READS = re.compile(
+    r"(/api)?(/users/me|/check|/repos/\{repository}/staged|(/repos/\{repository})?/packages)|"
+    + PACKAGE_READS.pattern
+)
+"""The route patterns that a build or a publishing client needs, for CI jobs and publish-only keys."""
 PERSONAL_KEYS = re.compile(r"(/api)?/keys(/\{key})?")
 """The route patterns of a user's own keys."""

@@ -40,7 +40,11 @@ async def test(call: Call) -> StreamResponse:
         resource = f"{PUBLIC}/{resource}"
     if domain == "repository" and resource:
         with call.hub.store.view() as view:
-            resource = permissions.governing_repository(view, resource)
+            if named := permissions.fetchable_packages(view, call.actor).get(resource):
+                # `mix hex.organization auth` tests a key for the whole repository.
+                domain, resource = permissions.FETCH, f"{resource}/{named[0]}"
+            else:
+                resource = permissions.governing_repository(view, resource)
     if call.actor.credential is None or not permissions.allows(call.actor, domain, resource):
         raise Unauthenticated(permissions.NOT_AUTHORIZED)
     with call.hub.store.view() as view:
@@ -64,6 +68,9 @@ def _has_access(view: View, actor: Actor, domain: str, resource: str | None) -> 
             and view.get(Organization, resource) is not None
             and permissions.has_role(view, actor, resource, "read")
         )
+    if domain == permissions.FETCH and resource is not None:
+        repository, _, name = resource.partition("/")
+        return permissions.may_fetch(view, actor, repository, name)
     if domain == "package" and resource is not None:
         repository, _, name = resource.partition("/")
         package = packages.get(view, viewers.authenticated(actor), repository, name)

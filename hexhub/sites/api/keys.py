@@ -17,6 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api
+from hexhub.sites.shared.accounts import key_warnings
 
 routes = Routes(api)
 
@@ -82,6 +83,8 @@ async def create(call: Call) -> StreamResponse:
     )
     with hub.store.view() as view:
         value = render.key(hub, view, key, call.actor, secret)
+    if warnings := await key_warnings.missing_dependencies(hub, key):
+        value["warnings"] = warnings
     location = str(value["url"]).removeprefix(hub.url)
     return responses.resource(call, value, status=201, location=location)
 

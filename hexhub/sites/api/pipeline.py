@@ -98,7 +98,7 @@ async def _authorize(call: Call) -> None:
         if allow.permission == "write":
             otp.check_write(call)
         return
-    if allow.permission == "read" and not _is_job_read(call):
+    if allow.permission == "read" and not _is_limited_read(call):
         permissions.require_read(call.actor)
     if allow.permission == "write":
         name = call.path.get("name") if allow.package else None
@@ -108,6 +108,7 @@ async def _authorize(call: Call) -> None:
             package,
             administration=allow.administration,
             publishes=f"{repository(call)}/{name}" if allow.publishing else None,
+            releases=allow.publishing or allow.retiring,
         )
         if not _revokes_own_key(call):
             otp.check_write(call)
@@ -119,10 +120,12 @@ def _revokes_own_key(call: Call) -> bool:
     return is_personal and call.route.method == "DELETE" and call.actor.token is None
 
 
-def _is_job_read(call: Call) -> bool:
-    """Whether a CI job reads one of the few routes open to it. It has no `api:read` permission."""
-    is_job = permissions.is_publishing_job(call.actor)
-    return is_job and access.JOB_READS.fullmatch(call.route.pattern) is not None
+def _is_limited_read(call: Call) -> bool:
+    """Whether a credential without `api:read` requests one of the few routes open to it."""
+    actor, pattern = call.actor, call.route.pattern
+    if permissions.is_publishing_job(actor) or permissions.allows(actor, permissions.RELEASES):
+        return access.PUBLISHER_READS.fullmatch(pattern) is not None
+    return permissions.is_restricted(actor) and access.PACKAGE_READS.fullmatch(pattern) is not None
 
 
 def _is_for_project(call: Call) -> bool:

@@ -113,12 +113,14 @@ async def publish(call: Call) -> StreamResponse:
         call.actor = call.actor.acting_on(repository(call), name)
         permissions.require_verified(call.actor)
         if validation.package_name(name) not in (None, validation.RESERVED):
-            permissions.require_write(call.actor)
+            permissions.require_write(call.actor, releases=True)
             raise Invalid(
                 {"name": validation.package_name(first.metadata.get("name")) or validation.BLANK}
             )
         known = known_package(call, name)
-        permissions.require_write(call.actor, known, publishes=f"{repository(call)}/{name}")
+        permissions.require_write(
+            call.actor, known, publishes=f"{repository(call)}/{name}", releases=True
+        )
         otp.check_write(call)
         with call.hub.store.view() as view:
             permissions.require_owner(view, call.actor, repository(call), name, "maintainer")

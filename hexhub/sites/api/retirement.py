@@ -16,10 +16,8 @@ from hexhub.sites.api.pipeline import api, repository
 routes = Routes(api)
 
 
-@routes.post("/packages/{name}/releases/{version}/retire", allow=access.MAINTAINER)
-@routes.post(
-    "/repos/{repository}/packages/{name}/releases/{version}/retire", allow=access.MAINTAINER
-)
+@routes.post("/packages/{name}/releases/{version}/retire", allow=access.RETIRER)
+@routes.post("/repos/{repository}/packages/{name}/releases/{version}/retire", allow=access.RETIRER)
 async def retire(call: Call) -> StreamResponse:
     """Retire a release. It remains available, and clients print a warning."""
     name, version = call.path["name"], call.path["version"]
@@ -39,8 +37,8 @@ async def retire(call: Call) -> StreamResponse:
     return responses.empty()
 
 
-@routes.post("/packages/{name}/retire", allow=access.MAINTAINER)
-@routes.post("/repos/{repository}/packages/{name}/retire", allow=access.MAINTAINER)
+@routes.post("/packages/{name}/retire", allow=access.RETIRER)
+@routes.post("/repos/{repository}/packages/{name}/retire", allow=access.RETIRER)
 async def retire_all(call: Call) -> StreamResponse:
     """Retire every release of a package; `replace` includes those that are retired already."""
     name = call.path["name"]
@@ -59,9 +57,9 @@ async def retire_all(call: Call) -> StreamResponse:
     return responses.empty()
 
 
-@routes.delete("/packages/{name}/releases/{version}/retire", allow=access.MAINTAINER)
+@routes.delete("/packages/{name}/releases/{version}/retire", allow=access.RETIRER)
 @routes.delete(
-    "/repos/{repository}/packages/{name}/releases/{version}/retire", allow=access.MAINTAINER
+    "/repos/{repository}/packages/{name}/releases/{version}/retire", allow=access.RETIRER
 )
 async def unretire(call: Call) -> StreamResponse:
     """Undo a retirement."""

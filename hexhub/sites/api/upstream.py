@@ -149,7 +149,7 @@ def _file(call: Call, ending: str) -> str:
     version = releases.parse_version(call.path["version"])
     with call.hub.store.view() as view:
         if repository(call) != PUBLIC and not permissions.may_fetch(
-            view, call.actor, repository(call)
+            view, call.actor, repository(call), call.path["name"]
         ):
             raise NotFound
     return f"{_name(call)}-{version}{ending}"

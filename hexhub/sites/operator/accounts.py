@@ -27,7 +27,7 @@ from hexhub.schema import Key, KeyUse, Organization, User
 from hexhub.sites.operator.paging import list_response, table_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
-from hexhub.sites.shared.accounts import account_emails
+from hexhub.sites.shared.accounts import account_emails, key_warnings
 from hexhub.tasks import missing_administrators
 
 routes = Routes(operator_pipeline)
@@ -195,7 +195,7 @@ def _key(view: View, key: Key) -> dict[str, object]:
 
 
 @routes.post("/keys", allow=WRITE)
-@Spec(returns={"key": KEY, "secret": "str"}, status=201)
+@Spec(returns={"key": KEY, "secret": "str", "warnings": "[str]"}, status=201)
 async def create_key(
     call: Call,
     *,
@@ -222,8 +222,9 @@ async def create_key(
         hub.secret_hash(secret),
         call.now,
     )
+    warnings = await key_warnings.missing_dependencies(hub, key)
     with hub.store.view() as view:
-        return {"key": _key(view, key), "secret": secret}
+        return {"key": _key(view, key), "secret": secret, "warnings": warnings}
 
 
 def _expiry_time(now: datetime, good_for_s: int | None) -> datetime | None:

@@ -96,7 +96,9 @@ verify_access(Key, Required) ->
     [fail("The credential cannot fetch from the organization ~ts. Check its name, your membership "
           "and the key's permissions.", [Name])
      || Name <- Required, not lists:member(Name, Organizations)],
-    package_names(hd(Required ++ Organizations ++ [<<"hexpm">>]), Key),
+    %% A key for named packages cannot read their organization's list.
+    Listable = [Name || Name <- Required ++ Organizations, not is_map_key(Name, maps:get(packages, Access))],
+    package_names(hd(Listable ++ [<<"hexpm">>]), Key),
     Access#{vendors := [atom_keys(Vendor) || Vendor <- maps:get(vendors, Access)]}.
 
 atom_keys(Map) ->

@@ -140,7 +140,7 @@ status(Dir) ->
             Compared = [organizations, vendors, public_key],
             maps:with(Compared, Access#{public_key => ?PUBLIC_KEY}) == maps:with(Compared, Profile) orelse
                 fail("The profile is signed out or outdated. Run: ~ts", [saved_command(Dir)]),
-            unlisted_organization_problems(Projects, Profile)
+            unlisted_organization_problems(Projects, maps:merge(Profile, Access))
         catch
             throw:{failed, Message} -> [Message]
         end,

@@ -157,7 +157,7 @@ has_private_dependencies(#{tool := Tool, file := File} = Project, #{organization
     end, Organizations ++ [Name || #{name := Name} <- Vendors]).
 
 %% rebar3's files do not record a dependency's repository, so only the hub can identify a private one.
-unlisted_organization_problems(Projects, #{key := Key, organizations := Organizations} = Profile) ->
+unlisted_organization_problems(Projects, #{organizations := Organizations} = Profile) ->
     UsesDefault = fun(Project) ->
         maps:get(default_organizations, Profile) /= [] andalso
             (has_selector(Project) orelse is_profile(os:getenv("REBAR_GLOBAL_CONFIG_DIR", "")))
@@ -168,6 +168,11 @@ unlisted_organization_problems(Projects, #{key := Key, organizations := Organiza
                    Config <- build_files(Project), Package <- rebar3_packages(Config)],
     [format("~ts is a package of ~ts, but ~ts lists no organization. To use it, run: ~ts setup ~ts",
             [Package, Organization, File, saved_command(default_directory()), Organization])
-     || Unlisted /= [], Organization <- Organizations, Names <- [package_names(Organization, Key)],
-        {File, Package} <- lists:usort(Unlisted),
-        binary:match(Names, <<10, (byte_size(Package)), Package/binary>>) /= nomatch].
+     || Unlisted /= [], Organization <- Organizations, Contains <- [package_test(Organization, Profile)],
+        {File, Package} <- lists:usort(Unlisted), Contains(Package)].
+
+package_test(Organization, #{packages := Named}) when is_map_key(Organization, Named) ->
+    fun(Package) -> lists:member(Package, maps:get(Organization, Named)) end;
+package_test(Organization, #{key := Key}) ->
+    Names = package_names(Organization, Key),
+    fun(Package) -> binary:match(Names, <<10, (byte_size(Package)), Package/binary>>) /= nomatch end.

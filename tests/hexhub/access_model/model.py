@@ -10,6 +10,10 @@ from dataclasses import dataclass, field
 
 ORG, PUBLIC = "acme", "hexpm"
 ROLES = (None, "read", "write", "admin")
+PRESET_ACTIONS = {
+    "fetch-packages": {"fetch named"},
+    "publish-only": {"authenticate", "fetch", "fetch named", "publish"},
+}
 
 
 @dataclass(eq=False)
@@ -40,6 +44,8 @@ class Credential:
     """Whether this token's owner has left the organization since it was issued."""
     admin: str | None = None
     """`admin` or `admin:read`, for a key that has only this permission."""
+    preset: str | None = None
+    """`publish-only`, or `fetch-packages` for the package `sdk`."""
 
     def __repr__(self):
         return self.label
@@ -125,8 +131,11 @@ class Model:
 
     def allows(self, credential, action, package=None):
         if credential.source is not None:
-            lost = credential.revoked or (credential.left and action == "fetch")
+            lost = credential.revoked or (credential.left and action.startswith("fetch"))
             return not lost and self.allows(credential.source, action, package)
+        if credential.preset and action not in PRESET_ACTIONS[credential.preset]:
+            return False
+        action = "fetch" if action == "fetch named" else action
         if credential.publisher is not None:
             return self._allows_job(credential.publisher, action, package)
         owner, narrow = credential.owner, credential.only_package
@@ -189,6 +198,7 @@ class Model:
         self.roles[user] = None
         for credential in (each for each in self.credentials if each.owner == user):
             credential.left = True
+            credential.revoked |= credential.preset == "fetch-packages"
             credential.revoked |= bool(credential.only_package and credential.only_package.private)
         self._cancel_pending(user, [each for each in self.packages.values() if each.governed])
         for package in self.packages.values():

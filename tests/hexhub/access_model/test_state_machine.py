@@ -64,8 +64,13 @@ HEX_CLIENT = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
 PROBES = {
     "authenticate": "/api/packages",
     "fetch": "/repos/acme/tarballs/payroll-1.0.0.tar",
+    "fetch named": "/repos/acme/tarballs/sdk-1.0.0.tar",
     "list members": "/api/orgs/acme/members",
     "administer": "/api/orgs/acme/invitations",
+}
+PRESETS = {
+    "fetch-packages": [{"domain": "fetch", "resource": "acme/sdk"}],
+    "publish-only": [{"domain": "releases"}, {"domain": "repositories"}],
 }
 
 OPERATIONS = []
@@ -125,6 +130,11 @@ class AccessControl(RuleBasedStateMachine):
         assert self._create_key(bob, ORG, None)
         assert self._exchange_key(self.credentials[-1])
         assert self._exchange_key(bob, "repository:acme")
+        for preset in ("publish-only", "fetch-packages"):
+            assert self._create_key(bob, "bob", None, preset)
+            assert self._exchange_key(self.credentials[-1], "repository:acme")
+            for each in self.credentials[-2:]:
+                assert self.attempt(each, "fetch named", None, PROBES["fetch named"], "GET")
         assert self._invite(bob, "admin")
         assert self._toggle_hub_admin("ann")
         assert self._issue_password_link(self.admin_keys[0])
@@ -172,7 +182,8 @@ class AccessControl(RuleBasedStateMachine):
             id=GROUP, display_name=GROUP, version=0, created_at=now, updated_at=now
         )
         self.wait(self.hub.hub.store.transact(scim.put_group, group, now))
-        self.wait(self.root.publish(packages.package("payroll"), repository=ORG))
+        for name in ("payroll", "sdk"):
+            self.wait(self.root.publish(packages.package(name), repository=ORG))
         for user in self.model.roles:
             self._create_login(user)
             self.otp[user] = self.wait(second_factor(self.hub, user))
@@ -433,11 +444,13 @@ class AccessControl(RuleBasedStateMachine):
         credential = self.pick_credential(random, "create key")
         if credential.owner == ORG or random.random() < 0.5:
             return self._create_key(credential, ORG, None)
+        if random.random() < 0.4:
+            return self._create_key(credential, credential.owner, None, random.choice([*PRESETS]))
         return self._create_key(
             credential, credential.owner, random.choice((None, self.pick_package(random)))
         )
 
-    def _create_key(self, credential, owner, package):
+    def _create_key(self, credential, owner, package, preset=None):
         wanted = [{"domain": "api"}, {"domain": "repositories"}]
         action, path = "create key", "/api/keys"
         if owner == ORG:
@@ -445,10 +458,17 @@ class AccessControl(RuleBasedStateMachine):
             action, path = "administer", "/api/orgs/acme/keys"
         elif package:
             wanted = [{"domain": "package", "resource": str(package)}]
-        body = {"name": f"key{next(self.serial)}", "permissions": wanted}
+        body = {"name": f"key{next(self.serial)}", "permissions": PRESETS.get(preset, wanted)}
         if answer := self.attempt(credential, action, None, path, json=body):
             self.credentials.append(
-                Credential(body["name"], answer.value["secret"], credential.people, owner, package)
+                Credential(
+                    body["name"],
+                    answer.value["secret"],
+                    credential.people,
+                    owner,
+                    package,
+                    preset=preset,
+                )
             )
         return answer
 

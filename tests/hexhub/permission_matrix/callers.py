@@ -250,6 +250,8 @@ class World:
             ("project:acme/x",),
             ("package:pub",),
             ("package:acme/sec",),
+            ("fetch:acme/sec",),
+            ("releases", "repositories"),
         ):
             add(f"boss's {grants[0]}", await self.key("boss", *grants), "boss", *grants)
         for grants in (
@@ -292,6 +294,8 @@ class World:
                 grants.append("organization")
             token = await self.exchange(secret, scope)
             add(f"{owner}'s token for '{' '.join(grants)}'", token, owner, *grants, token=True)
+        token = await self.exchange(await self.key("acme", "fetch:acme/sec"), "repository:acme")
+        add("token for named packages", token, "acme", "fetch:acme/sec", token=True)
         ended = await self.exchange(whole, "api repositories")
         await self.site.ask(
             "POST", "/api/oauth/revoke", {}, value={"token": ended, "client_id": MIX}

@@ -71,6 +71,10 @@ def fetches(caller: Caller, *also: str) -> bool:
     )
 
 
+def fetches_package(caller: Caller) -> bool:
+    return fetches(caller, "fetch:acme/sec")
+
+
 def downloads(caller: Caller) -> bool:
     """Whether the API hands out files of `acme`: what the repository asks for, and reading."""
     return member(caller) and (caller.password or fetches(caller))
@@ -179,7 +183,9 @@ def with_a_form(caller: Caller) -> bool:
 
 
 def reads_docs(caller: Caller) -> bool:
-    return fetches(caller, "docs:acme") or (signed_in(caller) and caller.is_at_least("read"))
+    return fetches(caller, "docs:acme", "fetch:acme/sec") or (
+        signed_in(caller) and caller.is_at_least("read")
+    )
 
 
 # The API
@@ -394,6 +400,12 @@ _also("publish:acme/sec", "", "GET /packages", "POST /check")
 _also("publish:acme/sec", "/packages/{name}", *BUILD_READS)
 _also("publish:acme/sec", "/repos/{repository}", "GET /packages", "GET /staged", "POST /publish")
 _also("publish:acme/sec", "/repos/{repository}/packages/{name}", *BUILD_READS, *UPLOADS)
+RETIREMENTS = ["POST /retire", f"POST {OF_RELEASE}/retire", f"DELETE {OF_RELEASE}/retire"]
+_also("releases", "", "GET /users/me", "POST /check", "GET /repos/{repository}/staged")
+for _prefix in ("", "/repos/{repository}"):
+    _also("fetch:acme/sec", f"{_prefix}/packages/{{name}}", *BUILD_READS)
+    _also("releases", _prefix, "GET /packages", "POST /publish")
+    _also("releases", f"{_prefix}/packages/{{name}}", *BUILD_READS, *UPLOADS, *RETIREMENTS)
 _also(
     "project:acme/x",
     "/orgs/{organization}/projects/{project}",
@@ -414,10 +426,10 @@ API_AGAIN = {
 # The repository. A credential that is no good is nobody's there, and what may not be read is not there.
 
 
-def _repository(who: Rule, name: str) -> dict[str, Ask]:
+def _repository(who: Rule, name: str, lists: Rule | None = None) -> dict[str, Ask]:
     return {
-        "GET /names": ask(who),
-        "GET /versions": ask(who),
+        "GET /names": ask(lists or who),
+        "GET /versions": ask(lists or who),
         "GET /packages/{name}": ask(who),
         "GET /tarballs/{file}": ask(who, path={"file": f"{name}-1.0.0.tar"}),
         "GET /docs/{file}": ask(who, path={"file": f"{name}-1.0.0.tar.gz"}),
@@ -432,13 +444,15 @@ def _of_vendor(routes: Mapping[str, Ask]) -> dict[str, Ask]:
 
 REPOSITORY = (
     _repository(everybody, "pub")
-    | _below("/repos/{repository}", _repository(fetches, "sec"))
+    | _below("/repos/{repository}", _repository(fetches_package, "sec", lists=fetches))
     | _below("/upstreams/{repository}", _of_vendor(_repository(fetches, "sec")))
     | {
         "GET /repos/{repository}/policies/{policy}": ask(fetches),
         "GET /upstreams/{repository}/public_key": ask(fetches, path={"repository": "vendor"}),
-        "GET /git/{repository}/{name}/info/refs": ask(fetches, query="?service=git-upload-pack"),
-        "POST /git/{repository}/{name}/git-upload-pack": ask(fetches, data=b"0000"),
+        "GET /git/{repository}/{name}/info/refs": ask(
+            fetches_package, query="?service=git-upload-pack"
+        ),
+        "POST /git/{repository}/{name}/git-upload-pack": ask(fetches_package, data=b"0000"),
         "POST /git/{repository}/{name}/git-receive-pack": ask(no_one),
         "GET /sources/{location*}": ask(everybody, path={"location": "host/;"}),
         "POST /sources/{location*}": ask(everybody, path={"location": "host/;/git-upload-pack"}),

@@ -146,10 +146,15 @@ async def planted(folder, **settings):
 
 
 async def other_outsiders(world):
-    """The matrix has these kinds of credentials only for members."""
+    """The matrix has these kinds of credentials only for callers who may read `sec`."""
     key = await world.key("stranger", "api", "repositories")
     organization = await world.hub.key("other", "api", "repositories", organization=True)
+    await world.boss("POST", "/api/repos/acme/publish", data=package("granted"))
+    restricted = await world.key("boss", "fetch:acme/granted")
     credentials = {
+        "key for another package": restricted,
+        "token for another package": f"Bearer {await world.exchange(restricted, 'repositories')}",
+        "publish-only key": await world.key("stranger", "releases", "repositories"),
         "MCP key": await world.key("stranger", "mcp"),
         "token": f"Bearer {await world.exchange(key, 'api repositories')}",
         "password": world.hub.basic("stranger", PASSWORD).authorization,

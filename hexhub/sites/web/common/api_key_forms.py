@@ -12,6 +12,7 @@ from hexhub.errors import Invalid
 from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.schema import Key, KeyUse
+from hexhub.sites.shared.accounts import key_warnings
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import ago, pluralize
 
@@ -41,6 +42,9 @@ def preset_permissions(
         organization = organization or form_text(call, "project_organization")
         project = project_name(organization, form_text(call, "project"))
         wanted = key_presets.expand(preset, organization, project=project)
+    elif preset == key_presets.FETCH_PACKAGES:
+        names = form_text(call, "fetch_packages").replace(",", " ").split()
+        wanted = key_presets.expand(preset, organization, packages=names)
     else:
         wanted = key_presets.expand(preset, organization, packages=selected_packages(call))
     return [key_presets.parse_permission(text) for text in wanted]
@@ -51,6 +55,12 @@ def selected_packages(call: Call) -> list[str]:
     checked = [name.removeprefix("package:") for name in call.body if name.startswith("package:")]
     listed = form_text(call, "packages").replace(",", " ").split()
     return list(dict.fromkeys([*checked, *listed]))
+
+
+async def describe_created(call: Call, key: Key, secret: str) -> dict[str, object]:
+    """Return the values of the banner that shows a new key."""
+    warnings = await key_warnings.missing_dependencies(call.hub, key)
+    return {"name": key.name, "secret": secret, "warnings": warnings}
 
 
 def usage_summary(view: View, owner: str, now: datetime) -> str:

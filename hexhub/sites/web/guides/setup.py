@@ -91,7 +91,7 @@ async def _create_key(call: Call, repository: str) -> GeneratedKey:
             f"user:{require_session(call)[0].username}",
             f"setup {call.now:%Y-%m-%d %H:%M:%S}",
             api_key_forms.preset_permissions(call, preset, organization),
-            call.now + (PUBLISH_KEY_LIFETIME if preset == key_presets.PUBLISH else KEY_LIFETIME),
+            call.now + (PUBLISH_KEY_LIFETIME if preset in key_presets.PUBLISHING else KEY_LIFETIME),
             hub.secret_hash(secret),
             call.now,
         )
@@ -101,10 +101,10 @@ async def _create_key(call: Call, repository: str) -> GeneratedKey:
 def _presets(hub: Hub, repository: str) -> tuple[str, ...]:
     """Return the presets that have a use in the repository's snippets."""
     if repository != PUBLIC:
-        return key_presets.PERSONAL
+        return (key_presets.FETCH, *key_presets.PUBLISHING, key_presets.PROJECT)
     if hub.anonymous.reads_hosted:
-        return (key_presets.PUBLISH,)
-    return (key_presets.FETCH, key_presets.PUBLISH)
+        return key_presets.PUBLISHING
+    return (key_presets.FETCH, *key_presets.PUBLISHING)
 
 
 def _with_key(target: Target, key: GeneratedKey | None) -> Target:
@@ -112,7 +112,9 @@ def _with_key(target: Target, key: GeneratedKey | None) -> Target:
     if key is None or key.preset == key_presets.PROJECT:
         return target
     target = replace(target, read_key=key.secret)
-    return replace(target, publish_key=key.secret) if key.preset == key_presets.PUBLISH else target
+    return (
+        replace(target, publish_key=key.secret) if key.preset in key_presets.PUBLISHING else target
+    )
 
 
 def default_organization(call: Call) -> str | None:

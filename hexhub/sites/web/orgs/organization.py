@@ -321,7 +321,9 @@ async def create_key(call: Call) -> StreamResponse:
     except Invalid as error:
         errors = form_errors.field_messages(error.errors, name="key", resource="packages")
         return await _page(call, tab="keys", errors=errors, status=422)
-    return await _page(call, tab="keys", created={"name": key.name, "secret": secret})
+    return await _page(
+        call, tab="keys", created=await api_key_forms.describe_created(call, key, secret)
+    )
 
 
 def _key_permissions(call: Call, organization: str) -> list[dict[str, str | None]]:

@@ -62,7 +62,11 @@ async def _page(
             for token, key in valid
         ]
         packages = _owned_packages(view, call.actor)
-    presets = [each for each in key_presets.PERSONAL if memberships or each != key_presets.PROJECT]
+    presets = [
+        each
+        for each in key_presets.PERSONAL
+        if memberships or each not in key_presets.NEED_ORGANIZATION
+    ]
     return await pages.long_page(
         "user/dashboard_keys.html",
         status=status,
@@ -113,7 +117,7 @@ async def create(call: Call) -> StreamResponse:
             key = new_key
     except Invalid as error:
         return await _page(call, error.errors, status=422)
-    return await _page(call, {}, created={"name": key.name, "secret": secret})
+    return await _page(call, {}, created=await api_key_forms.describe_created(call, key, secret))
 
 
 def _permissions(call: Call) -> list[dict[str, str | None]]:

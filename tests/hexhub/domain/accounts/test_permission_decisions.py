@@ -237,7 +237,10 @@ async def test_roles_and_downloads_in_an_organization(view):
         held = [
             r for r in ("read", "write", "admin") if permissions.has_role(view, actor, "acme", r)
         ]
-        assert (held, permissions.may_fetch(view, actor, "acme")) == (roles.split(), fetches), actor
+        assert (held, permissions.may_fetch(view, actor, "acme", None)) == (
+            roles.split(),
+            fetches,
+        ), actor
         for mode, access in anonymous_access.BY_SETTING.items():
             viewer, is_open = viewers.Viewer(actor, access), mode == "true" or not actor.anonymous
             assert viewers.may_see(view, viewer, "acme", "core") == bool(roles)

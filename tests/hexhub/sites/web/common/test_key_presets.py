@@ -11,6 +11,7 @@ from hexhub.formats.configuration import key_presets
 from hexhub.schema import Key
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
+from tests.hexhub.packages import Requirement, package
 from tests.support.packages import tarball
 
 PASSWORD = "correct horse battery"
@@ -62,6 +63,7 @@ async def test_every_entry_grants_the_same_permissions(node, browser):
     for fetch, (owner, forms) in owners.items():
         for preset, options, expected in (
             ("fetch", [], fetch),
+            ("publish-only", [], f"releases {fetch}"),
             ("publish", [], f"api:write {fetch}"),
             ("project", ["--project", "acme/shop"], "project:acme/shop"),
         ):
@@ -82,7 +84,7 @@ async def test_the_forms_list_the_presets_and_preselect_an_expiry(browser):
     for (address, _), presets, days in (
         (PERSONAL, [*key_presets.PERSONAL, "custom"], "30"),
         (ORGANIZATION, list(key_presets.LABELS), ""),
-        (SETUP, list(key_presets.PERSONAL), None),
+        (SETUP, ["fetch", "publish-only", "publish", "project"], None),
     ):
         text = (await browser.get(address)).text
         assert re.findall(r'value="([^"]*)"', select(text, "preset")) == presets
@@ -103,6 +105,19 @@ async def test_a_key_can_be_limited_to_packages(node, browser):
         assert granted(node, text) == "package:acme/ledger repository:acme"
 
 
+async def test_a_fetch_key_names_its_missing_dependencies(node, browser):
+    needs = {"ledger": Requirement("~> 1.0", repository="acme")}
+    publisher = await node.hub.key("mara", "api")
+    await publisher.publish(package("shop", requirements=needs), repository="acme")
+    options = ("--org", "acme", "--preset", "fetch-packages", "--package", "shop")
+    output = await node("key", "create", "ci", *options)
+    fields = {"name": "ci", "key": "ci", "preset": "fetch-packages", "fetch_packages": "acme/shop"}
+    pages = [(await browser.send(*form, **fields)).text for form in (PERSONAL, ORGANIZATION)]
+    for text in (output.out + output.err, *pages):
+        assert granted(node, text) == "fetch:acme/shop"
+        assert "cannot fetch acme/ledger" in text
+
+
 async def test_requests_without_a_preset_behave_as_before(node, browser):
     page = await browser.send(*PERSONAL, name="ci", api="read")
     assert (granted(node, page.text), key_in(node, page.text).revoke_at) == ("api:read", None)
@@ -114,6 +129,7 @@ async def test_requests_without_a_preset_behave_as_before(node, browser):
 async def test_setup_puts_a_key_only_into_the_commands_that_it_permits(node, browser):
     for preset, days, fetches, publishes in (
         ("fetch", 365, True, False),
+        ("publish-only", 30, True, True),
         ("publish", 30, True, True),
         ("project", 365, False, False),
     ):
@@ -127,7 +143,9 @@ async def test_setup_puts_a_key_only_into_the_commands_that_it_permits(node, bro
 
 async def test_invalid_input_is_explained(node, browser):
     for form, fields, message in (
-        (PERSONAL, {"preset": "root"}, "Choose one of fetch, publish"),
+        (PERSONAL, {"preset": "root"}, "Choose one of fetch, fetch-packages"),
+        (PERSONAL, {"preset": "fetch-packages"}, "Name at least one package"),
+        (ORGANIZATION, {"preset": "fetch-packages", "fetch_packages": "no"}, "does not exist"),
         (PERSONAL, {"preset": "org-admin"}, "Invalid resource"),
         (PERSONAL, {"preset": "publish", "packages": "other"}, "access to this package"),
         (ORGANIZATION, {"preset": "publish", "packages": "other"}, "access to this package"),

@@ -1,0 +1,31 @@
+"""Limited keys are refused until every member enforces them."""
+
+from tests.hexhub.packages import package
+from tests.support.members import start
+from tests.upgrade import releases
+from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+
+CREATE = ("key", "create", "limited", "--org", "acme", "--preset")
+PRESETS = (("publish-only",), ("fetch-packages", "--package", "core"))
+
+
+@releases.previous_and(releases.SIXTH)
+def test_limited_keys_wait_for_the_last_member(tmp_path, release):
+    members = start(tmp_path, 2, root=releases.check_out(release), HEXHUB_README_PICTURES="false")
+    try:
+        members.wait_until_healthy()
+        first, last = members.nodes
+        first.create_user("mara")
+        first.create_organization("acme", admin="mara")
+        first.must_publish(package("core"), first.create_key("mara", "api"), organization="acme")
+        upgrade(first, members)
+        for preset in PRESETS:
+            assert "until every cluster member runs" in first.try_command(*CREATE, *preset).stderr
+
+        upgrade(last, members)
+        wait_for_migration(members)
+        for preset in PRESETS:
+            key = first.command(*CREATE, *preset).strip()
+            assert last.request("GET", "/repos/acme/packages/core", key=key).status == 200
+    finally:
+        members.stop()
