@@ -21,6 +21,8 @@ EXCEPTIONS = {
     "api/pipeline.py known_package": "authorizes a write, and returns only the requested name",
     "api/releases.py _look_up_upstream": "keeps hosted names from being sent to the upstream",
     "repo.py policy": "reads a policy, which has its own visibility",
+    "shared/accounts/key_warnings.py missing_dependencies": "follows a key that the caller could grant",
+    "shared/accounts/key_warnings.py _is_public": "tests a public name for an authenticated caller",
     "shared/content/archives.py viewer": "test mode has no access control under /repo",
     "shared/catalog/availability.py blocked_in_list": "annotates the entries that a lookup returned",
     "shared/catalog/git_releases.py permitted": "reads on a thread, after packages.get",
