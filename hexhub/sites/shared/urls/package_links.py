@@ -35,7 +35,7 @@ LOOKUP_BATCH = 200
 
 _URL = (
     rb"https?://(?:(?P<subdomain>[\w-]{1,255}+)\.)?"
-    rb"(?P<site>hexdocs\.pm|hex\.pm/packages|hex\.pm/preview)"
+    rb"(?P<site>hexdocs\.pm|hexorgs\.pm|hex\.pm/packages|hex\.pm/preview)"
     rb"""(?P<path>/[^"'?#\s()<>]*+)?(?=["'?#)>\s])"""
 )
 HTML = re.compile(rb"""(?P<prefix>href=["'])""" + _URL)
@@ -92,7 +92,9 @@ def _readings(link: re.Match[bytes], repository: str) -> list[tuple[str, str]]:
     """Return the possible (package name, remaining path) pairs of a link, most specific first."""
     subdomain = (link["subdomain"] or b"").decode().replace("-", "_")
     path = (link["path"] or b"").decode("latin-1").removeprefix("/")
-    if link["site"] != b"hexdocs.pm":
+    if link["site"] == b"hexorgs.pm":
+        paths = [path] if subdomain == repository else []
+    elif link["site"] != b"hexdocs.pm":
         paths = [path.removeprefix(f"{repository}/"), path]
     elif subdomain in ("", "www"):
         paths = [path]
@@ -108,7 +110,7 @@ def _replace(repository: str, targets: Mapping[str, _Target], link: re.Match[byt
     for name, rest in _readings(link, repository):
         if (target := targets.get(name)) is None:
             continue
-        if link["site"] == b"hexdocs.pm":
+        if link["site"] in (b"hexdocs.pm", b"hexorgs.pm"):
             base = target.docs_url
         else:
             base = target.package_url + ("/" if rest else "")

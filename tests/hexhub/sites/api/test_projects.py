@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import hashlib
+import html
+import re
 
 import msgspec
 import pytest
@@ -10,6 +12,7 @@ import pytest
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.advisories import osv
+from tests.hexhub.browser import Browser
 from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.locks import mix_lock
@@ -56,6 +59,18 @@ async def test_a_lock_file_is_judged_and_kept(hub: TestHub, mara: Person) -> Non
     shown = (await mara.get(f"{PROJECTS}/shop")).value
     assert shown["findings"] == value["findings"]
     assert [day["high"] for day in shown["history"]] == [1]
+
+
+async def test_the_links_of_a_ref_with_query_characters_work(hub: TestHub, mara: Person) -> None:
+    await hub.user("olaf", password="a good password")
+    await mara.post("/api/orgs/acme/members", {"name": "olaf", "role": "read"})
+    for query in ("", "?ref=v1.2.0%2B5"):
+        assert (await mara.put(LOCK + query, data=AFFECTED)).status == 200
+    browser = Browser(hub)
+    await browser.sign_in("olaf", "a good password")
+    page = await browser.get("/orgs/acme/projects/shop?ref=v1.2.0%2B5")
+    links = re.findall(r'href="(/[^"]*ref=v1[^"]*)"', page.text)
+    assert {(await browser.get(html.unescape(link))).status for link in links} == {200}
 
 
 async def test_one_line_is_a_gate_in_ci(hub: TestHub, mara: Person) -> None:

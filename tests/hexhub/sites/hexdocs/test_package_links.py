@@ -32,6 +32,7 @@ REWRITTEN = {
     "https://hexdocs.pm/my_core/1.0.0/A.html#t:t/0": "/repos/acme/docs/my_core/1.0.0/A.html#t:t/0",
     "https://my-core.hexdocs.pm/1.0.0/Ä.html": "/repos/acme/docs/my_core/1.0.0/Ä.html",
     "https://my-core.hexdocs.pm": "/repos/acme/docs/my_core/",
+    "https://acme.hexorgs.pm/my_core/A.html": "/repos/acme/docs/my_core/A.html",
     "https://acme.hexdocs.pm/my_core/A.html": "/repos/acme/docs/my_core/A.html",
     "https://hexdocs.pm/other_app/A.html": "/repos/acme/docs/renamed/A.html",
     "https://hexdocs.pm/forked/A.html": "/docs/forked/A.html",
