@@ -6,7 +6,7 @@
 APT_PROGRAMS=(git chromium-headless-shell)
 APT_GATE_PROGRAMS=(rebar3 haproxy curl jq npm openssl ip:iproute2)
 APT_RELEASE_PROGRAMS=(
-  nginx "${APT_GATE_PROGRAMS[@]}" caddy faketime groff:groff-base
+  nginx "${APT_GATE_PROGRAMS[@]}" caddy zsh faketime groff:groff-base
   systemd-analyze:systemd buildah mmdebstrap mkfs.ext4:e2fsprogs
 )
 CONDA_GATE_PROGRAMS=(gleam minio:minio-server)

@@ -82,12 +82,14 @@ def test_blocks_say_what_they_are() -> None:
     ] == []
 
 
-def test_the_readme_has_no_shell_comments() -> None:
+def test_no_shell_block_has_a_comment() -> None:
     """Interactive zsh, the default shell of macOS, passes a comment to the command as arguments."""
-    blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text("utf-8"), re.M | re.S)
-    assert blocks
-    for block in blocks:
-        assert shlex.split(block, comments=True) == shlex.split(block)
+    pages = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
+    text = "".join(page.read_text("utf-8") for page in pages)
+    blocks = re.findall(r"^ *```sh\n(.*?)^ *```", text, re.M | re.S)
+    assert len(blocks) > 100
+    for block in (each for each in blocks if "#" in each):
+        assert shlex.split(block, comments=True) == shlex.split(block), block
 
 
 def test_nothing_refers_to_a_document_that_is_not_here() -> None:

@@ -19,6 +19,7 @@ import pytest
 from tests.end_to_end.clean import Checkout, Machine
 from tests.end_to_end.mix import mix_home, require_mix
 from tests.end_to_end.test_mirror import mirroring
+from tests.programs import require
 from tests.support.node import ROOT
 from tests.support.own_network import own_network
 from tests.support.packages import mix_project, tarball
@@ -45,16 +46,24 @@ def _machine(folder: Path, directory: Path) -> Machine:
     return machine
 
 
-def test_from_a_checkout(tmp_path: Path) -> None:
+def paste(machine, shell, text):
+    """An interactive shell differs from a script in its comments and history expansion."""
+    require(shell.split()[0])
+    return machine.run(f"{shell} -i <<'PASTED'\nset -e; {{\n{text}\n}} </dev/null\nPASTED")
+
+
+@pytest.mark.parametrize("shell", ["bash --norc", "zsh -f"], ids=["bash", "zsh"])
+def test_from_a_checkout(tmp_path: Path, shell: str) -> None:
     machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
     start, *_ = START.splitlines()
     try:
         greeted = machine.run(start)
         assert len(greeted.splitlines()) <= 12, greeted
         assert greeted.count("/first-run?token=") == 1
-        said = machine.run(PRIVATE + "\nls deps/my_package && cat mix.lock")
+        said = paste(machine, shell, PRIVATE + "\nls deps/my_package && cat mix.lock")
         assert "mix.exs" in said
         assert '{:hex, :my_package, "0.1.0"' in said
+        assert not (tmp_path / "home/.hex/hex.config").exists()
     finally:
         machine.run("./scripts/cluster.sh stop")
 
@@ -69,6 +78,7 @@ def test_the_mirror_serves_a_package_after_the_upstream_stops(tmp_path: Path) ->
         with upstream.build().serve() as url:
             machine.environment |= mirroring(url, key)
             assert "Getting jason" in machine.run(f"{START.splitlines()[0]}\n{MIRROR}")
+        assert "localhost" not in (tmp_path / "home/.hex/hex.config").read_text()
         machine.run("rm -r ~/.cache/mix ~/.hex/packages ~/.hex/cache.*")
         assert "Getting jason" in machine.run(MIRROR)
     finally:
