@@ -73,7 +73,7 @@ async def proxy(delay: float, own_port: int, *peer_ports: int) -> None:
 
 def serve() -> None:
     """Run `hexhub serve` with its cluster connections moved to the far address."""
-    from cluster import handshake
+    from cluster.transport import handshake
     from hexhub import cli
 
     connect = handshake._connect
@@ -82,7 +82,7 @@ def serve() -> None:
         return connect([(*each[:4], (FAR, each[4][1])) for each in found])
 
     with (
-        patch("cluster.handshake._connect", connect_through_proxy),
+        patch("cluster.transport.handshake._connect", connect_through_proxy),
         patch("hexhub.node.app.bind_address", lambda config: (FAR, config.cluster_port)),
     ):
         cli.main()

@@ -39,7 +39,7 @@ def main() -> None:
         patch.object(
             ResponseCache, "__init__", partialmethod(ResponseCache.__init__, bytes_max=BYTES_MAX)
         ),
-        patch("cluster.journal.RECENT_BYTES_MAX", BYTES_MAX),
+        patch("cluster.consensus.journal.RECENT_BYTES_MAX", BYTES_MAX),
         # Frequent snapshots truncate the log's index, and would expose a leak of their own.
         patch("hexhub.node.app.NodeSettings", partial(NodeSettings, snapshot_bytes=BYTES_MAX)),
     ):

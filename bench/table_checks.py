@@ -9,7 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from bench import tables
-from cluster import disk, file_check, recovery
+from cluster.maintenance import recovery
+from cluster.storage import disk, file_check
 
 
 def measure(work: Callable[[], object], megabytes: float) -> tuple[str, str, str]:

@@ -22,9 +22,11 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
-from cluster import recovery, snapshots, state_machine
-from cluster.disk import DATA, RowReader, build_state
+from cluster.consensus import snapshots
 from cluster.errors import Conflict, Damaged
+from cluster.maintenance import recovery
+from cluster.storage import state_machine
+from cluster.storage.disk import DATA, RowReader, build_state
 from cluster.store import Change, Store
 from cluster.table import SEPARATOR, Record, after, pack
 from cluster.view import View

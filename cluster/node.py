@@ -13,22 +13,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from cluster import (
-    duplicates,
-    log_entries,
-    markers,
-    other_clusters,
-    rebuild,
-    recovery,
-    resync,
-    roles,
-)
-from cluster.announcements import Announcements, update_former_addresses
+from cluster import markers, other_clusters
 from cluster.configuration import EXPIRE, FORGET, REMOVE, MemberChange, name_of
-from cluster.connection_manager import ADDRESSES, POLL_SECONDS, AddressBook, ConnectionManager
+from cluster.consensus.raft import Raft
 from cluster.discovery import Peer
-from cluster.disk import State
-from cluster.duplicates import Duplicates
 from cluster.errors import (
     ClusterError,
     Damaged,
@@ -40,22 +28,33 @@ from cluster.errors import (
     OutcomeUnknown,
 )
 from cluster.files import free_bytes, is_read_only, used_bytes
-from cluster.forming import join_or_form, load_former_peers, save_former_peers
-from cluster.handshake import PROTOCOL, Address, Hello, Link, close_socket, format_address
-from cluster.integrity import Integrity
 from cluster.lock import LOCK, acquire_lock
-from cluster.membership import Membership
-from cluster.migrate import check_schema_supported, migrate
+from cluster.maintenance import recovery
+from cluster.maintenance.integrity import Integrity
+from cluster.maintenance.migrate import check_schema_supported, migrate
+from cluster.maintenance.recovery import OpenData
+from cluster.membership import duplicates, rebuild, resync, roles
+from cluster.membership.announcements import Announcements, update_former_addresses
+from cluster.membership.connection_manager import (
+    ADDRESSES,
+    POLL_SECONDS,
+    AddressBook,
+    ConnectionManager,
+)
+from cluster.membership.duplicates import Duplicates
+from cluster.membership.forming import join_or_form, load_former_peers, save_former_peers
+from cluster.membership.membership import Membership
+from cluster.membership.replica_expiry import ReplicaExpiry
+from cluster.membership.versions import Versions
 from cluster.other_clusters import OtherCluster
-from cluster.raft import Raft
-from cluster.recovery import OpenData
-from cluster.replica_expiry import ReplicaExpiry
 from cluster.settings import DiskSpaceCheck, NodeSettings
 from cluster.status import Figures, Member, Status
+from cluster.storage import log_entries
+from cluster.storage.disk import State
 from cluster.store import Store
-from cluster.streams import Streams
 from cluster.table import Schema
-from cluster.versions import Versions
+from cluster.transport.handshake import PROTOCOL, Address, Hello, Link, close_socket, format_address
+from cluster.transport.streams import Streams
 
 log = logging.getLogger(__name__)
 

@@ -6,16 +6,16 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from cluster import recovery
 from cluster.configuration import name_of
-from cluster.connection_manager import ADDRESSES, AddressBook
-from cluster.disk import DATA, State
-from cluster.handshake import Address
 from cluster.lock import hold_lock
-from cluster.migrate import check_schema_supported
+from cluster.maintenance import recovery
+from cluster.maintenance.migrate import check_schema_supported
+from cluster.membership.connection_manager import ADDRESSES, AddressBook
 from cluster.plan import Plan, plan as build_plan
 from cluster.settings import NodeSettings
+from cluster.storage.disk import DATA, State
 from cluster.table import Schema
+from cluster.transport.handshake import Address
 from cluster.view import View
 
 

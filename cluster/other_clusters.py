@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from cluster.configuration import name_of
 from cluster.discovery import Peer
 from cluster.errors import LinkRefused
-from cluster.handshake import Address, Hello
-from cluster.membership import Membership
+from cluster.membership.membership import Membership
+from cluster.transport.handshake import Address, Hello
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import recovery
 from cluster.configuration import name_of
-from cluster.disk import Log, read_state
-from cluster.journal import FORMAT, Journal
-from cluster.migrate import check_schema_supported, pending_steps
+from cluster.consensus.journal import FORMAT, Journal
+from cluster.maintenance import recovery
+from cluster.maintenance.migrate import check_schema_supported, pending_steps
+from cluster.storage.disk import Log, read_state
 from cluster.table import Schema
 
 

@@ -13,8 +13,8 @@ from pathlib import Path
 from cluster.discovery import Discovery
 from cluster.errors import DiskReadOnly
 from cluster.files import free_bytes, is_read_only
-from cluster.handshake import Address
 from cluster.lock import LOCK
+from cluster.transport.handshake import Address
 
 CACHE_SECONDS = 0.05
 RESERVE_FLOOR = 8 << 20

@@ -15,8 +15,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar
 
-from cluster import log_entries, transaction_size
-from cluster.disk import RowReader, State
 from cluster.errors import (
     ClusterError,
     Conflict,
@@ -27,8 +25,10 @@ from cluster.errors import (
     Overloaded,
     TooLarge,
 )
-from cluster.state_machine import Applied, Outcome
 from cluster.status import Member
+from cluster.storage import log_entries, transaction_size
+from cluster.storage.disk import RowReader, State
+from cluster.storage.state_machine import Applied, Outcome
 from cluster.table import Record, Schema, unpack
 from cluster.view import Transaction, View
 

@@ -8,9 +8,9 @@ from itertools import islice
 from types import TracebackType
 from typing import Any, Final, Protocol
 
-from cluster import log_entries, state_machine, transaction_size
 from cluster.errors import KeyInvalid
 from cluster.status import Member
+from cluster.storage import log_entries, state_machine, transaction_size
 from cluster.table import (
     KEY_BYTES_MAX,
     SEPARATOR,

@@ -21,7 +21,7 @@ from aiohttp.web import BaseRequest, StreamResponse
 from yarl import URL
 
 from cluster import ClusterError, Member, Node
-from cluster.streams import FrameReader, FrameWriter, StreamPeer
+from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer
 from hexhub.errors import MemberTooOld, NoResponse, NotFound, Unavailable
 from hexhub.formats.network.ip_addresses import PROXY_HEADERS
 from hexhub.http import bodies

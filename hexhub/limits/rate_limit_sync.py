@@ -19,7 +19,7 @@ from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Member
-    from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
+    from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "limits"
 SYNC_INTERVAL_S = 1.0

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from prometheus_client import Metric
 from prometheus_client.core import GaugeMetricFamily
 
-from cluster import Node, damaged_tables
+from cluster import Node
+from cluster.maintenance import damaged_tables
 
 
 def table_metrics(node: Node) -> Iterator[Metric]:

@@ -18,7 +18,7 @@ from hexhub.storage.backfill import Backfill, Backlog
 from hexhub.timings import Timings
 
 if TYPE_CHECKING:
-    from cluster.streams import FrameReader, FrameWriter, StreamPeer
+    from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer
 
 SERVICE = "backlog"
 FIRST_SCHEMA = 4

@@ -24,7 +24,7 @@ from hexhub.errors import Unavailable
 from hexhub.storage.member import MemberBucket
 
 if TYPE_CHECKING:
-    from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
+    from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "storage-comparison"
 FIRST_SCHEMA = 4

@@ -19,7 +19,7 @@ from hexhub.storage.local import LocalStorage
 from hexhub.storage.replica_cache import ReplicaCache
 
 if TYPE_CHECKING:
-    from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
+    from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "inventory"
 BATCH = 5000

@@ -45,8 +45,8 @@ from hexhub.task_runner import for_each
 from hexhub.telemetry import tracing
 
 if TYPE_CHECKING:
-    from cluster.handshake import Hello
-    from cluster.streams import FrameReader, FrameWriter, Streams
+    from cluster.transport.handshake import Hello
+    from cluster.transport.streams import FrameReader, FrameWriter, Streams
 
 T = TypeVar("T")
 

@@ -22,7 +22,7 @@ from hexhub.clock import Clock
 from hexhub.storage.stream_pool import StreamPool
 
 if TYPE_CHECKING:
-    from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
+    from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "reachability"
 FIRST_SCHEMA = 4

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, TypeVar
 from cluster import ClusterError
 
 if TYPE_CHECKING:
-    from cluster.streams import FrameReader, FrameWriter, Streams
+    from cluster.transport.streams import FrameReader, FrameWriter, Streams
 
 T = TypeVar("T")
 

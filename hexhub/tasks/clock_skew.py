@@ -16,7 +16,7 @@ import msgspec
 from cluster import ClusterError, Member
 
 if TYPE_CHECKING:
-    from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
+    from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "clock"
 WAIT_S = 3.0

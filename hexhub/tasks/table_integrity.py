@@ -10,7 +10,8 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
-from cluster import ClusterError, Member, Node, damaged_tables
+from cluster import ClusterError, Member, Node
+from cluster.maintenance import damaged_tables
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.task_runner import Task
 

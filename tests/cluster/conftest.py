@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from cluster import Node, NodeSettings, Schema, connection_manager, membership, store
+from cluster import Node, NodeSettings, Schema, store
+from cluster.membership import connection_manager, membership
 from tests.cluster import tables
 from tests.cluster.members import SECONDS, Members
 

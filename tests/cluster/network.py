@@ -5,7 +5,7 @@ import socket
 import time
 from contextlib import suppress
 
-from cluster import handshake
+from cluster.transport import handshake
 
 
 class SlowNetwork:

@@ -5,17 +5,10 @@ from unittest.mock import AsyncMock
 import pytest
 from msgspec.msgpack import encode
 
-from cluster import (
-    LinkRefused,
-    NotJoined,
-    SchemaTooNew,
-    configuration,
-    handshake,
-    membership,
-    membership_messages,
-    messages,
-    snapshots,
-)
+from cluster import LinkRefused, NotJoined, SchemaTooNew, configuration
+from cluster.consensus import messages, snapshots
+from cluster.membership import membership, membership_messages
+from cluster.transport import handshake
 
 
 def corrupt(frame):

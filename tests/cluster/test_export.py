@@ -6,8 +6,10 @@ import random
 import msgspec
 import pytest
 
-from cluster import export, history, log_entries, restore
+from cluster import export, restore
+from cluster.consensus import history
 from cluster.export import END, START, Exporter, write_snapshot
+from cluster.storage import log_entries
 from tests.cluster.tables import Book, Note, increment, put
 
 

@@ -17,10 +17,10 @@ from cluster import (
     NoLeader,
     OutcomeUnknown,
     Overloaded,
-    log_entries,
     store as store_module,
 )
-from cluster.state_machine import Applied, Outcome
+from cluster.storage import log_entries
+from cluster.storage.state_machine import Applied, Outcome
 from cluster.table import pack
 from tests.cluster.conftest import OpenNode
 from tests.cluster.tables import Counter, Note, increment, put, schema

@@ -14,10 +14,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from cluster import Node, NodeSettings, Transaction, snapshots, state_machine
-from cluster.disk import Log
-from cluster.journal import Journal
-from cluster.snapshots import Snapshots
+from cluster import Node, NodeSettings, Transaction
+from cluster.consensus import snapshots
+from cluster.consensus.journal import Journal
+from cluster.consensus.snapshots import Snapshots
+from cluster.storage import state_machine
+from cluster.storage.disk import Log
 from tests.cluster.tables import Counter, Note, schema
 
 WRITERS = 4

@@ -7,7 +7,8 @@ import json
 import msgspec
 import pytest
 
-from cluster import Damaged, files, snapshots
+from cluster import Damaged, files
+from cluster.consensus import snapshots
 from hexhub.backup import InvalidBackup, read, restore, write
 from hexhub.cli.common import transfers
 from hexhub.cli.maintenance.tables import check_tables

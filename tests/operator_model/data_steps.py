@@ -10,7 +10,7 @@ import time
 from contextlib import suppress
 
 from cluster.configuration import name_of
-from cluster.connection_manager import ADDRESSES, AddressBook
+from cluster.membership.connection_manager import ADDRESSES, AddressBook
 from hexhub.backup.schedule import Schedule
 from hexhub.local import control_socket
 from tests.operator_model.ledger import ORGANIZATION, tarball_path

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from cluster.streams import FrameWriter
+from cluster.transport.streams import FrameWriter
 from hexhub.sites.operator import storage
 
 BYTES_PER_S = 50_000

@@ -9,9 +9,9 @@ from hexhub.schema import schema
 from tests.support.source_copy import copy_source
 
 NUMBERS = {
-    "cluster/journal.py": r"^FORMAT = (\d+)$",
-    "cluster/log_entries.py": r"^VERSION = (\d+)$",
-    "cluster/handshake.py": r"^PROTOCOL: Final = (\d+)$",
+    "cluster/consensus/journal.py": r"^FORMAT = (\d+)$",
+    "cluster/storage/log_entries.py": r"^VERSION = (\d+)$",
+    "cluster/transport/handshake.py": r"^PROTOCOL: Final = (\d+)$",
     "hexhub/schema/base.py": r"^schema = Schema\(number=(\d+)\)$",
     "hexhub/backup/__init__.py": r"^FORMAT = (\d+)$",
     "hexhub/cli/mirroring/bundle.py": r"^FORMAT = (\d+)$",

@@ -14,8 +14,8 @@ from pathlib import Path
 import lmdb
 import msgspec
 
-from cluster.raft_connections import SILENT_SECONDS
-from cluster.snapshots import META, Meta
+from cluster.consensus.snapshots import META, Meta
+from cluster.transport.raft_connections import SILENT_SECONDS
 from hexhub import config
 from hexhub.backup import ignore_progress
 from hexhub.backup.incremental.bucket import connect

@@ -3,7 +3,7 @@
 from contextlib import ExitStack
 from pathlib import Path
 
-from cluster import resync
+from cluster.membership import resync
 from tests.support.members import start
 from tests.support.polling import until
 from tests.upgrade import releases

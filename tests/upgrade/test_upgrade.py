@@ -86,7 +86,7 @@ def check_move(node: RunningNode, started_at: datetime) -> None:
 
 
 def test_the_current_journal_format_has_a_fixture() -> None:
-    from cluster.journal import FORMAT
+    from cluster.consensus.journal import FORMAT
 
     assert int(FORMATS[-1].partition("-")[0]) >= FORMAT
 

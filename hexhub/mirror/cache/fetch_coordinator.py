@@ -32,7 +32,7 @@ from hexhub.storage.stream_pool import StreamPool
 from hexhub.telemetry import tracing
 
 if TYPE_CHECKING:
-    from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
+    from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "mirror"
 ACTIVE_S = peer_channel.ACTIVE_S

@@ -20,7 +20,7 @@ from cluster import ClusterError
 from hexhub.clock import Clock
 
 if TYPE_CHECKING:
-    from cluster.streams import FrameReader, FrameWriter, Streams
+    from cluster.transport.streams import FrameReader, FrameWriter, Streams
 
 Batch: TypeAlias = list[tuple[int, bytes]]
 

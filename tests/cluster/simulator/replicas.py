@@ -6,10 +6,10 @@
 import sys
 from collections import defaultdict
 
-from cluster import messages
 from cluster.configuration import ADD, ADD_REPLICA, EXPIRE, FORGET, REMOVE, MemberChange
-from cluster.journal import Identity
-from cluster.peers import EVIDENCE_SECONDS
+from cluster.consensus import messages
+from cluster.consensus.journal import Identity
+from cluster.consensus.peers import EVIDENCE_SECONDS
 from tests.cluster.simulator.world import Broken, Disk, World, main
 
 NODES_MAX = 6
@@ -58,7 +58,7 @@ class ReplicaWorld(World):
         return self.chance.choice(leading) if leading else None
 
     def change_members(self):
-        """Request any change. Safety must not depend on the checks in `cluster.roles`."""
+        """Request any change. Safety must not depend on the checks in `cluster.membership.roles`."""
         if (raft := self.any_leader()) is None:
             return
         now = raft.configuration

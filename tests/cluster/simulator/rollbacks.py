@@ -7,9 +7,9 @@ import copy
 import shutil
 import sys
 
-from cluster import recovery
 from cluster.configuration import ADD_REPLICA, MemberChange
-from cluster.journal import Identity, Journal
+from cluster.consensus.journal import Identity, Journal
+from cluster.maintenance import recovery
 from tests.cluster.simulator.replicas import require_only_injected_crashes
 from tests.cluster.simulator.world import Broken, Disk, World, main
 

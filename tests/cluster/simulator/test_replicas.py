@@ -7,8 +7,8 @@ from collections import Counter
 
 import pytest
 
-from cluster.peers import Peers
-from cluster.raft import Raft
+from cluster.consensus.peers import Peers
+from cluster.consensus.raft import Raft
 from tests.cluster.simulator.replicas import ReplicaWorld
 from tests.cluster.simulator.world import Broken, run
 

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from cluster.divergence import Divergence
+from cluster.consensus.divergence import Divergence
 from tests.cluster.simulator.rollbacks import RollbackWorld
 from tests.cluster.simulator.world import Broken, run
 

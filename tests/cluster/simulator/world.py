@@ -22,15 +22,17 @@ from unittest import mock
 import pysyncobj.node
 import pysyncobj.syncobj
 
-from cluster import log_entries, recovery, snapshots as snapshot_files
 from cluster.configuration import ADD, REMOVE, MemberChange
+from cluster.consensus import snapshots as snapshot_files
+from cluster.consensus.journal import Identity, Journal
+from cluster.consensus.message_filter import MessageFilter
+from cluster.consensus.messages import Message
+from cluster.consensus.raft import Raft
+from cluster.consensus.snapshots import Snapshots
 from cluster.errors import Damaged, LinkRefused
-from cluster.journal import Identity, Journal
-from cluster.message_filter import MessageFilter
-from cluster.messages import Message
-from cluster.raft import Raft
-from cluster.snapshots import Snapshots
-from cluster.state_machine import Applied, Outcome
+from cluster.maintenance import recovery
+from cluster.storage import log_entries
+from cluster.storage.state_machine import Applied, Outcome
 from tests.cluster.simulator.disk import MemoryLog, MemoryState
 
 STEPS = 2000

@@ -3,7 +3,8 @@
 import msgspec
 import pytest
 
-from cluster import Damaged, file_check
+from cluster import Damaged
+from cluster.storage import file_check
 from hexhub.backup.incremental import manifest
 from tests.hexhub.backup.test_incremental import site as site
 from tests.hexhub.storage.conftest import s3_server as s3_server

@@ -9,8 +9,8 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from cluster import Member
-from cluster.handshake import Address, Hello
-from cluster.streams import Streams
+from cluster.transport.handshake import Address, Hello
+from cluster.transport.streams import Streams
 from hexhub.storage import Spooled
 from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.local import LocalStorage

@@ -13,7 +13,7 @@ from hexhub.telemetry.line_buffer import LINES_MAX, PIECE, LineBuffer, StandardE
 
 REQUESTS = """
 import asyncio, sys
-from cluster.raft import crash
+from cluster.consensus.raft import crash
 from hexhub.http.request_log import RequestLog
 from hexhub.telemetry import logs
 

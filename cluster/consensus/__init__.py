@@ -1,0 +1,1 @@
+"""The Raft member around PySyncObj: its journal, snapshots, leases and replicas."""

@@ -1,0 +1,1 @@
+"""Recovers, checks and migrates a member's data."""

@@ -1,0 +1,1 @@
+"""Forms a cluster, and adds, connects, resynchronizes and removes its members."""

@@ -1,0 +1,1 @@
+"""Stores rows and log entries in LMDB, and applies entries to the rows."""
