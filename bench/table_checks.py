@@ -10,7 +10,9 @@ from pathlib import Path
 
 from bench import tables
 from cluster.maintenance import recovery
-from cluster.storage import disk, file_check
+from cluster.storage import file_check
+from cluster.storage.environment import DATA
+from cluster.storage.state import State
 
 
 def measure(work: Callable[[], object], megabytes: float) -> tuple[str, str, str]:
@@ -25,13 +27,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", type=Path, help="the data directory of a stopped node")
     path = parser.parse_args().folder / "cluster" / recovery.STATE
-    [data] = path.glob(f"*/{disk.DATA}")
+    [data] = path.glob(f"*/{DATA}")
     megabytes = data.stat().st_size / 1e6
-    state = disk.State(path, map_size=0)
+    state = State(path, map_size=0)
     state.close()
 
     def start() -> None:
-        disk.State(path, map_size=0, check=True).close()
+        State(path, map_size=0, check=True).close()
 
     steps: dict[str, Callable[[], object]] = {
         "start after a kill": start,

@@ -26,7 +26,9 @@ from cluster.consensus import snapshots
 from cluster.errors import Conflict, Damaged
 from cluster.maintenance import recovery
 from cluster.storage import state_machine
-from cluster.storage.disk import DATA, RowReader, build_state
+from cluster.storage.environment import DATA
+from cluster.storage.rows import RowReader
+from cluster.storage.state import build_state
 from cluster.store import Change, Store
 from cluster.table import SEPARATOR, Record, after, pack
 from cluster.view import View

@@ -50,7 +50,7 @@ from cluster.other_clusters import OtherCluster
 from cluster.settings import DiskSpaceCheck, NodeSettings
 from cluster.status import Figures, Member, Status
 from cluster.storage import log_entries
-from cluster.storage.disk import State
+from cluster.storage.state import State
 from cluster.store import Store
 from cluster.table import Schema
 from cluster.transport.handshake import PROTOCOL, Address, Hello, Link, close_socket, format_address

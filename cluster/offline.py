@@ -13,7 +13,8 @@ from cluster.maintenance.migrate import check_schema_supported
 from cluster.membership.connection_manager import ADDRESSES, AddressBook
 from cluster.plan import Plan, plan as build_plan
 from cluster.settings import NodeSettings
-from cluster.storage.disk import DATA, State
+from cluster.storage.environment import DATA
+from cluster.storage.state import State
 from cluster.table import Schema
 from cluster.transport.handshake import Address
 from cluster.view import View

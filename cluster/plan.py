@@ -9,7 +9,8 @@ from cluster.configuration import name_of
 from cluster.consensus.journal import FORMAT, Journal
 from cluster.maintenance import recovery
 from cluster.maintenance.migrate import check_schema_supported, pending_steps
-from cluster.storage.disk import Log, read_state
+from cluster.storage.log_file import Log
+from cluster.storage.state import read_state
 from cluster.table import Schema
 
 

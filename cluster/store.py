@@ -27,7 +27,8 @@ from cluster.errors import (
 )
 from cluster.status import Member
 from cluster.storage import log_entries, transaction_size
-from cluster.storage.disk import RowReader, State
+from cluster.storage.rows import RowReader
+from cluster.storage.state import State
 from cluster.storage.state_machine import Applied, Outcome
 from cluster.table import Record, Schema, unpack
 from cluster.view import Transaction, View

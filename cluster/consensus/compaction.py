@@ -13,7 +13,7 @@ from cluster.consensus.journal import Journal
 from cluster.consensus.message_filter import REGULAR
 from cluster.consensus.snapshots import Meta, Snapshots
 from cluster.errors import ClusterError
-from cluster.storage.disk import Generation, State
+from cluster.storage.state import Generation, State
 
 log = logging.getLogger("cluster.compaction")
 

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.storage import log_entries, state_machine
-from cluster.storage.disk import State
+from cluster.storage.state import State
 from cluster.storage.state_machine import Applied
 from cluster.table import after, pack
 

@@ -20,7 +20,8 @@ from cluster import configuration
 from cluster.configuration import NO_NON_VOTERS, Configuration, MemberChange, NonVoters
 from cluster.errors import DECODE_ERRORS, Damaged, SchemaTooNew
 from cluster.files import Durations
-from cluster.storage.disk import Log, ReadOnlyHandler
+from cluster.storage.environment import ReadOnlyHandler
+from cluster.storage.log_file import Log
 
 LogEntry = tuple[bytes, int, int]
 """Command, index, term: an entry as PySyncObj expects it."""

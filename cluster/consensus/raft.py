@@ -30,7 +30,7 @@ from cluster.consensus.pysyncobj_adapter import Core, Member
 from cluster.consensus.replica_feed import ReplicaFeed
 from cluster.consensus.snapshots import Snapshots
 from cluster.errors import Damaged, DiskFull, DiskReadOnly
-from cluster.storage.disk import State
+from cluster.storage.state import State
 from cluster.storage.state_machine import Applied
 from cluster.transport.handshake import Link, close_socket
 from cluster.transport.raft_connections import RaftConnections

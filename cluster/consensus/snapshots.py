@@ -25,8 +25,8 @@ from cluster.configuration import NO_NON_VOTERS, Configuration, NonVoters
 from cluster.consensus.journal import Journal, LogEntry
 from cluster.errors import DECODE_ERRORS, Damaged, DiskFull
 from cluster.files import replace_file, sync_directory
-from cluster.storage.disk import Generation, State
 from cluster.storage.file_check import UNREADABLE
+from cluster.storage.state import Generation, State
 
 log = logging.getLogger("cluster.snapshots")
 

@@ -20,7 +20,7 @@ import msgspec
 from cluster.consensus.snapshots import Snapshots
 from cluster.errors import DECODE_ERRORS, ClusterError, Damaged, NoLeader
 from cluster.status import Member
-from cluster.storage.disk import State
+from cluster.storage.state import State
 from cluster.transport.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 log = logging.getLogger("cluster.integrity")

@@ -11,7 +11,7 @@ import msgspec
 
 from cluster.errors import Conflict, SchemaTooNew
 from cluster.storage import log_entries, state_machine
-from cluster.storage.disk import State
+from cluster.storage.state import State
 from cluster.storage.state_machine import Outcome
 from cluster.store import DEADLINE_SECONDS, Store
 from cluster.table import SEPARATOR, Schema, Table, after

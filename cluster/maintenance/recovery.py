@@ -28,7 +28,9 @@ from cluster.errors import Damaged, DataInUse, SchemaTooNew
 from cluster.files import copy_file, remove_tree, rename_durably, replace_file, sync_directory
 from cluster.maintenance import damaged_tables
 from cluster.storage import log_entries
-from cluster.storage.disk import DATA, Log, State
+from cluster.storage.environment import DATA
+from cluster.storage.log_file import Log
+from cluster.storage.state import State
 
 log = logging.getLogger("cluster.recovery")
 

@@ -13,7 +13,7 @@ from cluster.errors import Damaged, NotJoined
 from cluster.maintenance import recovery
 from cluster.membership import resync
 from cluster.status import Member
-from cluster.storage.disk import Log
+from cluster.storage.log_file import Log
 
 LOST: Final = "its tables were lost: "
 REQUESTED: Final = "an operator requested a rebuild"

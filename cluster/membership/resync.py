@@ -27,7 +27,7 @@ from cluster.membership.connection_manager import AddressBook
 from cluster.membership.forming import FreshNode
 from cluster.membership.membership import Membership
 from cluster.settings import NodeSettings
-from cluster.storage.disk import Log
+from cluster.storage.log_file import Log
 from cluster.transport.handshake import Address, Hello, format_address
 
 log = logging.getLogger("cluster.resync")

@@ -14,7 +14,7 @@ from cluster.consensus.raft import Raft
 from cluster.errors import ClusterError, NotJoined
 from cluster.maintenance.migrate import is_current, migrate
 from cluster.storage import log_entries
-from cluster.storage.disk import State
+from cluster.storage.state import State
 from cluster.store import Store
 from cluster.transport.handshake import Hello
 

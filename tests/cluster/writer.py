@@ -19,7 +19,7 @@ from cluster.consensus import snapshots
 from cluster.consensus.journal import Journal
 from cluster.consensus.snapshots import Snapshots
 from cluster.storage import state_machine
-from cluster.storage.disk import Log
+from cluster.storage.log_file import Log
 from tests.cluster.tables import Counter, Note, schema
 
 WRITERS = 4

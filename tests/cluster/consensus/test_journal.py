@@ -14,7 +14,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from cluster import Damaged
 from cluster.consensus import journal as journal_module
 from cluster.consensus.journal import NO_OP, Identity, Journal
-from cluster.storage.disk import Log
+from cluster.storage.log_file import Log
 
 FIRST = ((NO_OP, 0, 0), (NO_OP, 1, 0))
 ME = Identity("cluster", "1/a", ("1/a",))

@@ -10,7 +10,7 @@ import pytest
 
 from cluster.consensus.journal import Identity, Journal
 from cluster.consensus.message_filter import BACKLOG_BYTES_MAX, MessageFilter
-from cluster.storage.disk import Log
+from cluster.storage.log_file import Log
 
 FIRST = ((b"\x01", 0, 0), (b"\x01", 1, 0))
 

@@ -11,7 +11,7 @@ from cluster import ClusterError, Damaged, DataInUse, Node, restore
 from cluster.consensus import snapshots
 from cluster.consensus.journal import Journal
 from cluster.files import replace_file
-from cluster.storage.disk import Log
+from cluster.storage.log_file import Log
 from tests.cluster.conftest import OpenNode
 from tests.cluster.tables import Counter, Note, increment, put
 

@@ -16,7 +16,9 @@ from cluster.consensus import snapshots
 from cluster.consensus.divergence import Divergence
 from cluster.export import Exporter
 from cluster.maintenance import damaged_tables
-from cluster.storage import disk, file_check
+from cluster.storage import file_check
+from cluster.storage.environment import Environment
+from cluster.storage.state import CHECKSUM
 from tests.cluster.damage import PAGE, change_value, snapshot_file, state_file, zero_pages
 from tests.cluster.members import get
 from tests.cluster.tables import Counter, Note, increment, put
@@ -78,7 +80,7 @@ async def test_a_start_rebuilds_damaged_tables(open_node, data, kind, clean, sna
         await node.store.transact(increment, "c")
     await node.close()
     if not clean:
-        state_file(data).with_name(disk.CHECKSUM).unlink()
+        state_file(data).with_name(CHECKSUM).unlink()
     DAMAGE[kind](data)
     node = await open_node()
     assert_intact(node)
@@ -95,11 +97,11 @@ async def test_only_the_last_damaged_tables_are_retained(open_node, filled, data
 
 
 async def test_a_clean_restart_skips_the_structure_check(open_node, filled, data, monkeypatch):
-    monkeypatch.setattr(disk, "ALWAYS_CHECKED_BYTES", 0)
+    monkeypatch.setattr("cluster.storage.state.ALWAYS_CHECKED_BYTES", 0)
     checked, real = [], file_check.check
     monkeypatch.setattr(file_check, "check", lambda path: checked.append(path) or real(path))
     await filled.close()
-    checksum = state_file(data).with_name(disk.CHECKSUM)
+    checksum = state_file(data).with_name(CHECKSUM)
     outdated = checksum.read_bytes()
     node = await open_node()
     assert state_file(data) not in checked
@@ -149,13 +151,13 @@ async def test_a_read_of_a_damaged_page_reports_the_damage(filled, data):
 
 async def test_a_bad_copy_does_not_replace_the_snapshot(filled, data, monkeypatch):
     await filled.store.transact(increment, "c")
-    before, real = snapshots.load(data / "snapshots"), disk.Environment.copy
+    before, real = snapshots.load(data / "snapshots"), Environment.copy
 
     def copy(self, txn, fd):
         real(self, txn, fd)
         os.pwrite(fd, bytes(PAGE), 3 * PAGE)
 
-    monkeypatch.setattr(disk.Environment, "copy", copy)
+    monkeypatch.setattr(Environment, "copy", copy)
     with pytest.raises(ClusterError, match="could not be written"):
         await filled.snapshot()
     assert [path.name for path in (data / "snapshots").glob("*.mdb")] == [before.file]
@@ -199,7 +201,7 @@ async def test_a_failed_compaction_leaves_no_partial_copy(filled, data, monkeypa
         target.write_bytes(b"half")
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr(disk, "copy_file", copy_file)
+    monkeypatch.setattr("cluster.storage.state.copy_file", copy_file)
     with pytest.raises(ClusterError, match="not compacted"):
         await filled.compact()
     assert sorted(path.name for path in (data / "state").iterdir()) == ["1", "CURRENT"]

@@ -7,7 +7,8 @@ import pytest
 from cluster import Damaged
 from cluster.maintenance import integrity
 from cluster.maintenance.integrity import Comparison
-from cluster.storage import disk, file_check
+from cluster.storage import file_check
+from cluster.storage.environment import CheckInterrupted
 from tests.cluster.damage import change_value, state_file, zero_pages
 from tests.cluster.maintenance.test_damage import ROW, fill
 from tests.cluster.tables import Note, increment, put
@@ -130,6 +131,6 @@ async def test_a_check_never_delays_the_growth_of_the_map(open_node, monkeypatch
         return real(path, **options)
 
     monkeypatch.setattr(file_check, "check", check_during_growth)
-    with pytest.raises(disk.CheckInterrupted):
+    with pytest.raises(CheckInterrupted):
         await node.store.check_rows()
     assert not node.integrity.damage

@@ -23,8 +23,8 @@ from cluster.consensus import journal
 from cluster.consensus.journal import Journal
 from cluster.maintenance import migrate
 from cluster.storage import log_entries
-from cluster.storage.disk import Log
 from cluster.storage.log_entries import VERSION
+from cluster.storage.log_file import Log
 from cluster.transport.handshake import Hello
 from tests.cluster.conftest import OpenNode
 from tests.cluster.members import Members, get, written

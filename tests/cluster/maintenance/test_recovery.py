@@ -13,8 +13,8 @@ import pytest
 from cluster import Damaged, DataInUse, Node, restore
 from cluster.consensus.journal import Journal
 from cluster.files import replace_file
-from cluster.storage import disk
-from cluster.storage.disk import Log, State
+from cluster.storage.log_file import Log
+from cluster.storage.state import CHECKSUM, State
 from tests.cluster.conftest import OpenNode
 from tests.cluster.tables import Counter, Note, increment, put
 from tests.support.polling import eventually
@@ -241,7 +241,7 @@ async def test_a_garbled_page_never_serves_other_rows(
 ) -> None:
     await written(open_node)
     if not closed:
-        (data / "state/1" / disk.CHECKSUM).unlink()
+        (data / "state/1" / CHECKSUM).unlink()
     refused = 0
     pages = (data / JOURNAL).stat().st_size // 4096
     for page in range(2, pages):

@@ -9,14 +9,14 @@ from pathlib import Path
 import msgspec
 
 from cluster.storage import state_machine
-from cluster.storage.disk import ReadOnlyHandler
+from cluster.storage.environment import ReadOnlyHandler
 from cluster.storage.state_machine import Applied, Space
 
 Tables = dict[int, dict[bytes, bytes]]
 
 
 class MemoryLog:
-    """What `cluster.storage.disk.Log` is, as of the last sync."""
+    """What `cluster.storage.log_file.Log` is, as of the last sync."""
 
     def __init__(self) -> None:
         self.stored: dict[int, bytes] = {}
@@ -79,7 +79,7 @@ class _Rows:
 
 
 class _Reader:
-    """What `cluster.storage.disk.RowReader` is."""
+    """What `cluster.storage.rows.RowReader` is."""
 
     def __init__(self, tables: Tables) -> None:
         self._rows = _Rows(tables)
@@ -101,7 +101,7 @@ class MemoryGeneration:
 
 
 class MemoryState:
-    """What `cluster.storage.disk.State` is. A kill takes nothing from it: rows are written, not synced."""
+    """What `cluster.storage.state.State` is. A kill takes nothing from it: rows are written, not synced."""
 
     def __init__(self) -> None:
         self.tables: Tables = {space: {} for space in Space}
