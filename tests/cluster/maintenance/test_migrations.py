@@ -320,7 +320,7 @@ async def test_several_members_write_raised_words_once_the_last_one_reads_them(
         await written(nodes[at], put, PersonWas(name=name))
     await nodes[0].transfer("a")
     await eventually(lambda: nodes[0].raft.ready and len(nodes[0]._versions.hellos) == 2)
-    await nodes[0]._raise_versions(nodes[0].raft)
+    await nodes[0]._maintenance._raise_versions(nodes[0].raft, nodes[0]._rows)
     assert [node.store.entry_version for node in nodes] == [1, 1, 1], "c does not read them"
     older.remove("c")
     nodes[2] = await members.reopen("c", schema=first, bind=nodes[2].address)

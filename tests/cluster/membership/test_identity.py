@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from cluster import LinkRefused, Node, NoLeader, markers, node as node_module, recover, restore
+from cluster import LinkRefused, Node, NoLeader, markers, recover, restore
 from cluster.membership import resync
-from cluster.membership.connection_manager import ADDRESSES, AddressBook
+from cluster.membership.connection_manager import ADDRESSES, AddressBook, ConnectionManager
 from cluster.membership.membership import SERVICE as MEMBERS
 from cluster.transport.raft_connections import RaftConnection
 from cluster.transport.streams import RAFT
@@ -23,8 +23,8 @@ from tests.support.polling import eventually
 
 @pytest.fixture(autouse=True)
 def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(node_module, "LOST_SECONDS", 0.3)
-    monkeypatch.setattr(node_module, "WATCH_SECONDS", 0.05)
+    monkeypatch.setattr("cluster.node.maintenance_loop.LOST_SECONDS", 0.3)
+    monkeypatch.setattr("cluster.node.maintenance_loop.WATCH_SECONDS", 0.05)
 
 
 async def put(node: Node, *names: str) -> None:
@@ -259,7 +259,7 @@ async def test_a_resynchronizing_voter_keeps_its_vote_and_abstains(members, monk
     before = (journal.identity.member, journal.getCurrentTerm(), journal.getVotedForNodeId())
     await c.resynchronize("a test requested it")
     with monkeypatch.context() as patch:
-        patch.setattr(node_module.ConnectionManager, "register_link", lambda _, link: link.close())
+        patch.setattr(ConnectionManager, "register_link", lambda _, link: link.close())
         c = await restart(members, "c")
         await eventually(lambda: c.has_cluster)
         await asyncio.gather(b.close(), c.close())

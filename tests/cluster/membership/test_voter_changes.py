@@ -18,7 +18,7 @@ async def test_a_removal_that_would_lose_the_quorum_is_refused(members, monkeypa
         with pytest.raises(NotJoined, match=r"no quorum.*c first"):
             await attempt()
     with pytest.raises(NotJoined, match="no quorum"):  # an older member does not check first
-        await b._membership._request_change(Remove("b"))
+        await b._network.membership._request_change(Remove("b"))
     assert len(a.voter_ids) == 3
     assert (a.removed, b.removed) == (False, False)
     monkeypatch.undo()
@@ -32,7 +32,7 @@ async def test_a_change_that_was_planned_for_other_voters_is_refused(members):
     await a.remove("c", voters=planned)
     with pytest.raises(NotJoined, match="voters changed"):
         await a.demote("b", voters=planned)
-    reply = await b._membership._exchange(a.address, Remove("b", planned), [])
+    reply = await b._network.membership._exchange(a.address, Remove("b", planned), [])
     assert reply == membership.VOTERS_CHANGED
     assert [each.name for each in a.voters()] == ["a", "b"]
 
@@ -49,7 +49,7 @@ async def test_an_uncommitted_removal_is_neither_done_nor_refused(members, monke
     with pytest.raises(OutcomeUnknown):
         await a.remove("b")
     await eventually(lambda: len(a.voter_ids) == 2)
-    assert await a._membership._remove(a.raft, Remove("b")) != Done()
+    assert await a._network.membership._remove(a.raft, Remove("b")) != Done()
 
 
 @pytest.mark.parametrize(

@@ -68,7 +68,7 @@ async def test_discovery_does_not_join_the_new_cluster_of_a_former_member_by_mis
 async def test_a_removed_node_remembers_its_removal_until_it_starts_a_new_cluster(
     members, monkeypatch
 ):
-    monkeypatch.setattr("cluster.node.LOST_SECONDS", 0.3)
+    monkeypatch.setattr("cluster.node.maintenance_loop.LOST_SECONDS", 0.3)
     a, b, c = await members.three()
     await c.store.transact(increment, "c")
     await c.close()
@@ -85,7 +85,7 @@ async def test_a_removed_node_remembers_its_removal_until_it_starts_a_new_cluste
 
 
 async def test_a_misreported_removal_is_corrected(members, monkeypatch):
-    monkeypatch.setattr("cluster.node.LOST_SECONDS", 0.3)
+    monkeypatch.setattr("cluster.node.maintenance_loop.LOST_SECONDS", 0.3)
     b = await members.join("b", await members.open("a"))
     await eventually(lambda: b.raft.quorum)
     markers.write(b.settings.directory, markers.FORMER_MEMBER, b.raft.member)

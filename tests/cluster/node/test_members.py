@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-import cluster.node
 from cluster import Change, Damaged, LinkRefused, Node, NoLeader, NotJoined, OutcomeUnknown, Schema
 from cluster.consensus import contact, snapshots
 from cluster.consensus.snapshots import load
@@ -59,7 +58,7 @@ async def test_who_has_caught_up_misses_no_write_that_is_acknowledged_from_then_
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Though a member that does not lead hears later of it than the leader, and it is slow."""
-    monkeypatch.setattr(cluster.node, "KNOWN_SECONDS", SECONDS)
+    monkeypatch.setattr("cluster.node.node.KNOWN_SECONDS", SECONDS)
     nodes = await members.three()
     leader = await members.leader(*nodes)
     writer, back = [node for node in nodes if node is not leader]
@@ -465,7 +464,7 @@ async def test_who_does_not_belong_is_refused_with_words(members: Members, chang
             await b.join(a.address)
     elif changed == "address":
         b = await members.open("b", advertise="localhost")
-        a._book.update({a.raft.member: b.address})
+        a._network.book.update({a.raft.member: b.address})
         with pytest.raises(NotJoined, match=r"b advertises .*, which a already uses"):
             await b.join(a.address)
     else:

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 import cluster
-from cluster import Node, NoLeader, NotJoined, Schema, SchemaTooNew, node as node_module
+from cluster import Node, NoLeader, NotJoined, Schema, SchemaTooNew
 from cluster.consensus import contact, snapshots
 from cluster.consensus.replica_feed import ReplicaFeed
 from cluster.membership import roles, versions
@@ -20,8 +20,8 @@ from tests.support.polling import eventually
 
 @pytest.fixture(autouse=True)
 def _short_intervals(monkeypatch):
-    monkeypatch.setattr(node_module, "WATCH_SECONDS", 0.05)
-    monkeypatch.setattr(node_module, "LOST_SECONDS", 0.3)
+    monkeypatch.setattr("cluster.node.maintenance_loop.WATCH_SECONDS", 0.05)
+    monkeypatch.setattr("cluster.node.maintenance_loop.LOST_SECONDS", 0.3)
 
 
 @pytest.fixture
@@ -234,7 +234,7 @@ async def test_a_removed_replica_does_not_rejoin(members, expired):
     r = await members.open("r", replica=True, discovery=known(a))
     await eventually(lambda: r.removed)
     with pytest.raises(NotJoined, match="r was removed"):
-        await r._membership.rejoin(r.raft, a.address)
+        await r._network.membership.rejoin(r.raft, a.address)
     assert roles_on(a) == {"a": "leader"}
 
 
@@ -294,7 +294,7 @@ async def test_the_reused_address_of_an_absent_replica_is_not_dialed(members):
     old = await add_replica(members, a)
     await old.close()
     await add_replica(members, a, "s", bind=old.address)
-    assert await a._mesh._candidate_addresses(old.raft.member, 0) == []
+    assert await a._network.mesh._candidate_addresses(old.raft.member, 0) == []
 
 
 @pytest.mark.release
@@ -324,7 +324,7 @@ async def test_recover_turns_a_replica_into_the_only_voter(members):
     assert roles_on(r) == {"r": "leader"}
     s = await members.open("s")
     with pytest.raises(NotJoined, match="another cluster"):
-        await s._membership.rejoin(s.raft, r.address)
+        await s._network.membership.rejoin(s.raft, r.address)
 
 
 async def test_replicas_are_refused_while_a_member_is_too_old(members, monkeypatch):
@@ -365,7 +365,7 @@ async def test_only_a_running_replica_postpones_a_migration(members, monkeypatch
     r = await add_replica(members, a, schema=old)
     a = await members.reopen("a", schema=new, bind=a.address)
     await eventually(lambda: a.members()[1].reachable)
-    await a._raise_versions(a.raft)
+    await a._maintenance._raise_versions(a.raft, a._rows)
     assert a.store.schema_number == 1
     monkeypatch.setattr(versions, "REPLICA_GRACE_SECONDS", 0.1)
     await r.close()
