@@ -313,8 +313,8 @@ class Journal:
             self.changes[index] = change
 
     def _forget_changes(self) -> None:
-        kept = range(self.first_index, self.last_index + 1)
-        self.changes = {index: one for index, one in self.changes.items() if index in kept}
+        retained = range(self.first_index, self.last_index + 1)
+        self.changes = {index: one for index, one in self.changes.items() if index in retained}
 
     def _entries(self, start: int, stop: int) -> Iterator[LogEntry]:
         """Entries by position: old ones from disk, new ones from memory."""

@@ -308,7 +308,7 @@ class Core(SyncObj):  # type: ignore[misc]
         self._SyncObj__raftElectionDeadline = until
 
     @property
-    def asked_to_lead(self) -> bool:
+    def transfer_requested(self) -> bool:
         """Whether PySyncObj has a leadership transfer in progress."""
         return bool(self._SyncObj__transferInProgress)
 

@@ -73,7 +73,7 @@ def crash(reason: str) -> None:
     os._exit(EXIT_FATAL)
 
 
-class Carrier(Protocol):
+class FrameTransport(Protocol):
     """Sends frames to the other members."""
 
     def send(self, member: str, content: bytes) -> bool:
@@ -111,7 +111,7 @@ class Raft:
         on_peer_index: Callable[[int | None], None] = lambda index: None,
         on_installed: Callable[[int], None] = lambda index: None,
         on_members: Callable[[MemberChange | None], None] = lambda change: None,
-        carrier: Callable[[Raft], Carrier] | None = None,
+        carrier: Callable[[Raft], FrameTransport] | None = None,
         clock: Callable[[], float] = time.monotonic,
         on_crash: Callable[[str], None] | None = None,
     ) -> None:
@@ -628,7 +628,7 @@ class Raft:
         core, now = self._core, self._clock()
         if not core.election_due(now):
             return
-        may_campaign = not self.others or core.asked_to_lead or self.peers.may_campaign()
+        may_campaign = not self.others or core.transfer_requested or self.peers.may_campaign()
         if (
             not self.voting
             or self.installing

@@ -117,8 +117,8 @@ def _service_info(service: str, me: Peer) -> AsyncServiceInfo:
 
 def _peer(info: AsyncServiceInfo) -> Peer | None:
     """The peer that an announcement describes; None when it cannot be read."""
-    said = info.decoded_properties
-    name, host = said.get("name") or "", said.get("host") or ""
+    properties = info.decoded_properties
+    name, host = properties.get("name") or "", properties.get("host") or ""
     if not (is_name(name) and is_host(host) and info.port):
         return None
     return Peer(name, host.lower(), info.port)

@@ -76,18 +76,18 @@ def adopt_joined_data(directory: Path) -> None:
 
     If this is interrupted, the next start completes it.
     """
-    made = directory / JOINING
-    if not made.is_dir():
+    staging = directory / JOINING
+    if not staging.is_dir():
         return
     log.warning("replacing the data in %s with the data of the joined cluster", directory)
     for part in (SNAPSHOTS, STATE, RAFT):
-        if (made / part).is_dir():
+        if (staging / part).is_dir():
             if (directory / part).is_dir():
                 shutil.rmtree(directory / part)
-            rename_durably(made / part, directory / part)
+            rename_durably(staging / part, directory / part)
     for mark in (PROMISE, ALONE, markers.FORMER_MEMBER, markers.FORMER_PEERS):
         (directory / mark).unlink(missing_ok=True)
-    shutil.rmtree(made)
+    shutil.rmtree(staging)
 
 
 def archive_data(directory: Path) -> None:
@@ -108,16 +108,16 @@ class JoinCopy:
 
     def __init__(self, directory: Path, meta: Meta, member: str, *, replica: bool = False) -> None:
         self._directory = directory
-        self._made = directory / (JOINING + ".tmp")
+        self._staging = directory / (JOINING + ".tmp")
         self._meta = meta
         self._member = member
         self._replica = replica
         self._journal: Journal | None = None
-        if self._made.exists():
-            shutil.rmtree(self._made)
-        (self._made / STATE / "1").mkdir(parents=True)
-        (self._made / SNAPSHOTS).mkdir()
-        self._file = (self._made / STATE / "1" / DATA).open("wb")
+        if self._staging.exists():
+            shutil.rmtree(self._staging)
+        (self._staging / STATE / "1").mkdir(parents=True)
+        (self._staging / SNAPSHOTS).mkdir()
+        self._file = (self._staging / STATE / "1" / DATA).open("wb")
 
     def write(self, piece: bytes) -> None:
         """Write the next piece of the snapshot."""
@@ -133,14 +133,14 @@ class JoinCopy:
         os.fsync(self._file.fileno())
         self._file.close()
         try:
-            snapshot_files.verify(self._made / STATE / "1" / DATA, meta)
+            snapshot_files.verify(self._staging / STATE / "1" / DATA, meta)
         except Damaged as error:
             raise Damaged(
                 f"the received snapshot is damaged or incomplete ({error}): try again"
             ) from None
-        sync_directory(self._made / STATE / "1")
-        replace_file(self._made / STATE / "CURRENT", b"1")
-        self._journal = Journal(Log(self._made / RAFT, map_size=1 << 20))
+        sync_directory(self._staging / STATE / "1")
+        replace_file(self._staging / STATE / "CURRENT", b"1")
+        self._journal = Journal(Log(self._staging / RAFT, map_size=1 << 20))
         identity = Identity(
             meta.cluster, self._member, meta.members, joins_as_replica=self._replica
         )
@@ -163,10 +163,10 @@ class JoinCopy:
     def finish(self) -> None:
         """Mark the copy as complete: the next start uses it."""
         self.close()
-        made = self._directory / JOINING
-        if made.exists():
-            shutil.rmtree(made)
-        rename_durably(self._made, made)
+        staging = self._directory / JOINING
+        if staging.exists():
+            shutil.rmtree(staging)
+        rename_durably(self._staging, staging)
 
     def close(self) -> None:
         """Close the snapshot file and the journal without marking the copy as complete."""
@@ -193,18 +193,23 @@ def recover(directory: Path, name: str) -> tuple[int, int]:
     Returns the index and term that it keeps. Writes that only others acknowledged are lost, and
     members of the old cluster are refused from then on. Raises Damaged or DataInUse.
     """
-    made = _identity(name)
+    new_identity = _identity(name)
     journal = Journal(Log(directory / RAFT, map_size=1 << 20))
     try:
         if not len(journal):
             raise Damaged(f"{directory} contains no data from a cluster member")
         meta = snapshot_files.load(directory / SNAPSHOTS)
         if meta is not None:
-            kept = msgspec.structs.replace(
-                meta, cluster=made.cluster, members=made.members, non_voters=NO_NON_VOTERS
+            new_meta = msgspec.structs.replace(
+                meta,
+                cluster=new_identity.cluster,
+                members=new_identity.members,
+                non_voters=NO_NON_VOTERS,
             )
-            replace_file(directory / SNAPSHOTS / snapshot_files.META, msgspec.msgpack.encode(kept))
-        journal.replace_identity(made)
+            replace_file(
+                directory / SNAPSHOTS / snapshot_files.META, msgspec.msgpack.encode(new_meta)
+            )
+        journal.replace_identity(new_identity)
         index = journal.last_index
         term = journal.term_at(index)
     finally:
@@ -271,17 +276,17 @@ def restore(directory: Path, source: Path, name: str) -> int:
     if directory.exists() and any(directory.iterdir()):
         raise DataInUse(f"{directory} is not empty; a snapshot is restored into an empty directory")
     meta = verify_snapshot(source)
-    made = directory.with_name(directory.name + ".restoring")
-    for part in (made / STATE / "1", made / STATE, made / RAFT, made):
+    staging = directory.with_name(directory.name + ".restoring")
+    for part in (staging / STATE / "1", staging / STATE, staging / RAFT, staging):
         remove_tree(part)
-    (made / STATE / "1").mkdir(parents=True)
-    copy_file(source / meta.file, made / STATE / "1" / DATA)
-    replace_file(made / STATE / "CURRENT", b"1")
-    journal = Journal(Log(made / RAFT, map_size=1 << 20))
+    (staging / STATE / "1").mkdir(parents=True)
+    copy_file(source / meta.file, staging / STATE / "1" / DATA)
+    replace_file(staging / STATE / "CURRENT", b"1")
+    journal = Journal(Log(staging / RAFT, map_size=1 << 20))
     journal.begin((meta.before, meta.last), _identity(name))
     journal.close()
     directory.parent.mkdir(parents=True, exist_ok=True)
-    rename_durably(made, directory)
+    rename_durably(staging, directory)
     return meta.index
 
 

@@ -80,8 +80,8 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
             node.waits_for = f"{load_promise(directory) or names[0]} to form the cluster"
         else:
             save_promise(directory, name)
-            asked = [membership.request_promise(address) for _, address in fresh.values()]
-            answers = await asyncio.gather(*asked, return_exceptions=True)
+            requests = [membership.request_promise(address) for _, address in fresh.values()]
+            answers = await asyncio.gather(*requests, return_exceptions=True)
             if sum(answer is True for answer in answers) >= expect - 1:
                 log.info("%s forms the cluster, promised by %s", name, ", ".join(fresh))
                 await node.begin()

@@ -33,20 +33,20 @@ from cluster.maintenance import recovery
 from cluster.membership import roles
 from cluster.membership.membership_messages import (
     AddReplica,
+    AddVoter,
     Done,
     Entries,
     Fetch,
     FetchAsReplica,
-    Knock,
-    More,
-    No,
+    FetchEntries,
+    NodeState,
     Promise,
+    Rejection,
     Remove,
     Reply,
     Request,
     SetRole,
-    Standing,
-    Stands,
+    StateRequest,
     Transfer,
     decode_reply,
     decode_request,
@@ -78,11 +78,11 @@ STALLED_COPY_SECONDS: Final = 300.0
 PROBE_SECONDS: Final = 5.0
 PROBE_FAILURES_MAX: Final = 5
 """A joining node abandons a stalled copy when the leader has missed this many probes in a row."""
-CHANGE_IN_PROGRESS: Final = No(
+CHANGE_IN_PROGRESS: Final = Rejection(
     "another membership change is in progress", again=True, uncertain=False
 )
-NOT_COMMITTED: Final = No("the change is not committed yet", again=True, uncertain=True)
-VOTERS_CHANGED: Final = No("the voters changed during this operation: run it again")
+NOT_COMMITTED: Final = Rejection("the change is not committed yet", again=True, uncertain=True)
+VOTERS_CHANGED: Final = Rejection("the voters changed during this operation: run it again")
 
 
 class LocalNode(Protocol):
@@ -153,15 +153,15 @@ class Membership:
 
     # Outgoing requests
 
-    async def query_state(self, target: Address, index: int = 0) -> tuple[Hello, Stands]:
+    async def query_state(self, target: Address, index: int = 0) -> tuple[Hello, NodeState]:
         """Query the state of the node at an address. Raises OSError, TimeoutError, LinkRefused."""
         async with (
             asyncio.timeout(REQUEST_SECONDS),
             self._node.streams.meet(target, SERVICE) as met,
         ):
             peer, reader, writer = met
-            reply = await send_request(reader, writer, Standing(index))
-        if not isinstance(reply, Stands):
+            reply = await send_request(reader, writer, StateRequest(index))
+        if not isinstance(reply, NodeState):
             raise LinkRefused(f"{peer.name} does not report its state")
         return peer, reply
 
@@ -196,9 +196,11 @@ class Membership:
                         )
                     await self._copy(meta, member, peer, target, reader, writer, replica=replica)
                     return meta.addresses | {peer.member: peer.address}
-            if not isinstance(reply, No) or reply.leader is None:
+            if not isinstance(reply, Rejection) or reply.leader is None:
                 raise NotJoined(
-                    reply.why if isinstance(reply, No) else f"unexpected response from {peer.name}"
+                    reply.why
+                    if isinstance(reply, Rejection)
+                    else f"unexpected response from {peer.name}"
                 )
             target = reply.leader
         raise NotJoined("the members do not agree on a leader: try again")
@@ -208,7 +210,7 @@ class Membership:
 
         Raises NotJoined after a permanent rejection, NoLeader, OSError.
         """
-        await self._send_to_leader(AddReplica() if self._node.replica else Knock(index))
+        await self._send_to_leader(AddReplica() if self._node.replica else AddVoter(index))
 
     async def rejoin(self, raft: Raft, target: Address) -> None:
         """Request through `target` that this expired replica be added again.
@@ -222,7 +224,7 @@ class Membership:
             done(None, 0)
 
         await _await(lambda done: raft.call(lambda: record(done)))
-        if isinstance(reply := await self._send_request(target, AddReplica(), []), No):
+        if isinstance(reply := await self._send_request(target, AddReplica(), []), Rejection):
             raise NotJoined(reply.why)
 
     async def set_role(
@@ -288,7 +290,7 @@ class Membership:
                         break
             if isinstance(reply, Done):
                 return
-            if isinstance(reply, No) and not reply.again:
+            if isinstance(reply, Rejection) and not reply.again:
                 raise NotJoined(reply.why)
             await asyncio.sleep(RETRY_SECONDS)
         raise NoLeader("timed out waiting for a leader")
@@ -298,7 +300,7 @@ class Membership:
     ) -> Reply:
         async with asyncio.timeout(DEADLINE_SECONDS):
             reply = await self._exchange(target, request, replies)
-            if isinstance(reply, No) and reply.leader is not None and reply.leader != target:
+            if isinstance(reply, Rejection) and reply.leader is not None and reply.leader != target:
                 reply = await self._exchange(reply.leader, request, replies)
         return reply
 
@@ -339,7 +341,7 @@ class Membership:
                 await asyncio.to_thread(copy.write, piece)
             await asyncio.to_thread(copy.end)
             while True:
-                reply = await wait(send_request(reader, writer, More(copy.last_index + 1)))
+                reply = await wait(send_request(reader, writer, FetchEntries(copy.last_index + 1)))
                 if not isinstance(reply, Entries):
                     raise NotJoined("the leader changed during the copy: try again")
                 await asyncio.to_thread(copy.add, reply.entries)
@@ -379,7 +381,7 @@ class Membership:
             if isinstance(request, Fetch) and self._join_rejection(peer) is None:
                 await self._serve_copy(reader, writer)
                 return
-            reply: Reply = No("this version does not support the request")
+            reply: Reply = Rejection("this version does not support the request")
             if request is not None:
                 reply = await self._handle(request, peer)
             if isinstance(request, FetchAsReplica) and isinstance(reply, Done):
@@ -389,20 +391,20 @@ class Membership:
 
     async def _handle(self, request: Request, peer: Hello | None) -> Reply:
         match request:
-            case Standing(index):
+            case StateRequest(index):
                 return self._report_state(peer, index)
             case Promise():
                 return self._promise(peer)
-            case Fetch() | Knock() if (refused := self._join_rejection(peer)) is not None:
+            case Fetch() | AddVoter() if (refused := self._join_rejection(peer)) is not None:
                 return refused
         if (refused := self._redirect_to_leader()) is not None:
             return refused
         try:
             return await self._handle_as_leader(request, peer)
         except (NotJoined, NoLeader) as error:
-            return No(str(error), again=isinstance(error, NoLeader))
+            return Rejection(str(error), again=isinstance(error, NoLeader))
         except TimeoutError:
-            return No("the leader is too busy to respond", again=True)
+            return Rejection("the leader is too busy to respond", again=True)
 
     async def _handle_as_leader(self, request: Request, peer: Hello | None) -> Reply:
         raft = self._node.raft
@@ -417,25 +419,25 @@ class Membership:
                 return await self._add_replica(raft, peer)
             case SetRole():
                 return await self._set_role(raft, request)
-            case Knock(index) if peer is not None:
+            case AddVoter(index) if peer is not None:
                 return await self._add_member(peer, index)
             case Remove():
                 return await self._remove(raft, request, peer)
             case Transfer(name):
                 return await self._transfer(name)
-        return No("unexpected request")
+        return Rejection("unexpected request")
 
-    def _report_state(self, peer: Hello | None, index: int) -> Stands:
+    def _report_state(self, peer: Hello | None, index: int) -> NodeState:
         node, raft = self._node, self._node.raft
         if raft is None:
-            return Stands(not node.replica, 0, {}, "", False, rebuilding=node.rebuilding)
+            return NodeState(not node.replica, 0, {}, "", False, rebuilding=node.rebuilding)
         known = {one: node.addresses[one] for one in raft.members if one in node.addresses}
         out = peer is not None and peer.member not in raft.members and raft.applied >= index > 0
         may_rejoin = peer is not None and _may_be_replica(raft, peer)
         leader = name_of(raft.leader or "")
         if node.join_refusal:  # discovery must not mistake it for the cluster
             known, leader = {}, ""
-        return Stands(
+        return NodeState(
             False,
             raft.applied,
             known,
@@ -453,65 +455,69 @@ class Membership:
         """Grant a promise to the first node that requests one, and never to another."""
         node = self._node
         if peer is None or node.raft is not None:
-            return No("this node is part of a cluster already")
+            return Rejection("this node is part of a cluster already")
         if node.replica:
-            return No("a replica does not form a cluster")
-        kept = load_promise(node.directory)
-        if kept is None:
+            return Rejection("a replica does not form a cluster")
+        promised_to = load_promise(node.directory)
+        if promised_to is None:
             save_promise(node.directory, peer.name)
-        elif kept != peer.name:
-            return No(f"this node has promised to let {kept} form the cluster")
+        elif promised_to != peer.name:
+            return Rejection(f"this node has promised to let {promised_to} form the cluster")
         return Done()
 
-    def _join_rejection(self, peer: Hello | None, *, replica: bool = False) -> No | None:
+    def _join_rejection(self, peer: Hello | None, *, replica: bool = False) -> Rejection | None:
         """Return the reason why `peer` cannot become a member, or None."""
         raft = self._node.raft
         if raft is None:
-            return No("this node is not part of a cluster yet")
+            return Rejection("this node is not part of a cluster yet")
         if peer is None:
-            return No("unexpected request")
+            return Rejection("unexpected request")
         if reason := self._node.join_refusal:
-            return No(f"{self._node.name} is {reason}: join a current member")
+            return Rejection(f"{self._node.name} is {reason}: join a current member")
         if peer.schema < self._node.schema_number:
-            return No(
+            return Rejection(
                 f"the cluster is at schema {self._node.schema_number}, {peer.name} (version "
                 f"{peer.version}) at {peer.schema}: run the same version on both"
             )
         if peer.words < self._node.entry_version:
-            return No(
+            return Rejection(
                 f"the cluster's log is written in version {self._node.entry_version}, {peer.name} (version "
                 f"{peer.version}) reads up to {peer.words}: run the same version on both"
             )
         replaceable = raft.replicas - raft.peers.reachable() if replica else frozenset()
         if _named(raft.members - replaceable - {peer.member}, peer.name):
-            return No(
+            return Rejection(
                 f"a member named {peer.name} already exists: choose another name, or remove that "
                 "member first if its data is lost"
             )
         for one in raft.peers.reachable() | {raft.member}:
             if one != peer.member and self._node.addresses.get(one) == peer.address:
                 host, port = peer.address
-                return No(
+                return Rejection(
                     f"{peer.name} advertises {host}:{port}, which {name_of(one)} already uses: "
                     "each member needs an address or a port of its own"
                 )
         return None
 
-    def _redirect_to_leader(self) -> No | None:
+    def _redirect_to_leader(self) -> Rejection | None:
         """Return a redirect to the leader, or None if this member can handle the request."""
         raft = self._node.raft
         if raft is None:
-            return No("this node is not part of a cluster yet")
+            return Rejection("this node is not part of a cluster yet")
         if raft.ready:
             return None
         leader = self._node.addresses.get(raft.leader or "")
-        return No("this node is not the leader", leader if not raft.leading else None, again=True)
+        return Rejection(
+            "this node is not the leader", leader if not raft.leading else None, again=True
+        )
 
     async def _serve_copy(self, reader: FrameReader, writer: FrameWriter) -> None:
         refused = self._redirect_to_leader()
         raft = self._node.raft
         if refused is not None or raft is None:
-            await writer.write(encode(refused or No("this node is not part of a cluster yet")))
+            await writer.write(
+                encode(refused or Rejection("this node is not part of a cluster yet"))
+            )
             return
         raft.snapshots.lent += 1
         try:
@@ -535,8 +541,8 @@ class Membership:
         await writer.write(b"")
         while (frame := await asyncio.wait_for(reader.read(), STALLED_COPY_SECONDS)) is not None:
             request = decode_request(frame)
-            reply: Reply = No("unexpected request")
-            if isinstance(request, More):
+            reply: Reply = Rejection("unexpected request")
+            if isinstance(request, FetchEntries):
                 entries, commit = await _await(_committed(raft, request.start))
                 if entries is not None:
                     reply = Entries(entries, commit)
@@ -548,11 +554,13 @@ class Membership:
         if peer.member in raft.members:
             return Done()
         if peer.member in raft.configuration.removed:
-            return No(f"{peer.name} was removed: it must join again")
+            return Rejection(f"{peer.name} was removed: it must join again")
         if peer.cluster != raft.journal.identity.cluster:  # it could never acknowledge an entry
-            return No(f"{peer.name} has the data of another cluster: it must join again")
+            return Rejection(f"{peer.name} has the data of another cluster: it must join again")
         if raft.commit - index > BEHIND_MAX:
-            return No(f"{peer.name} is {raft.commit - index} entries behind: it must join again")
+            return Rejection(
+                f"{peer.name} is {raft.commit - index} entries behind: it must join again"
+            )
         host, port = peer.address
         log.info("%s was added as a member at %s:%d", peer.member, host, port)
         async with self._versions.lock:
@@ -562,7 +570,9 @@ class Membership:
 
     async def _add_replica(self, raft: Raft, peer: Hello) -> Reply:
         if not _may_be_replica(raft, peer):
-            return No(f"{peer.name} was removed or belongs to another cluster: it must join again")
+            return Rejection(
+                f"{peer.name} was removed or belongs to another cluster: it must join again"
+            )
         await self._versions.enable_replicas(raft)
         async with self._versions.lock:
             if peer.member in raft.members:
@@ -571,7 +581,7 @@ class Membership:
                 return refused
             for replaced in _named(raft.replicas, peer.name):
                 reply = await self._change(raft, MemberChange(EXPIRE, replaced, "", 0))
-                if isinstance(reply, No):
+                if isinstance(reply, Rejection):
                     return reply
             log.info("adding %s as a replica at %s:%d", peer.member, *peer.address)
             return await self._change(raft, MemberChange(ADD_REPLICA, peer.member, *peer.address))
@@ -582,7 +592,7 @@ class Membership:
             return CHANGE_IN_PROGRESS
         found = _named(configuration.members, name)
         if not found:
-            return No(f"no member is called {name}")
+            return Rejection(f"no member is called {name}")
         member = found[0]
         if (member in configuration.replicas) == replica:
             return Done()
@@ -612,7 +622,7 @@ class Membership:
                 return Done()
             member = min(found, key=lambda each: each in configuration.voters)
             if raft.alone and member == raft.member:
-                return No(f"{request.name} is the only member of its cluster")
+                return Rejection(f"{request.name} is the only member of its cluster")
             if _is_outdated(request, configuration):
                 return VOTERS_CHANGED
             await roles.check_departure(raft, member, "remove")
@@ -623,14 +633,18 @@ class Membership:
                     break
                 log.info("removing %s", member)
                 reply = await self._change(raft, MemberChange(REMOVE, member, "", 0))
-            if isinstance(reply, No) or len(found) == 1:
+            if isinstance(reply, Rejection) or len(found) == 1:
                 return reply
         return CHANGE_IN_PROGRESS
 
-    async def _step_down(self) -> No:
+    async def _step_down(self) -> Rejection:
         """Transfer leadership. A leader cannot remove or demote itself; its successor does."""
         reply = await self._transfer(None)
-        return reply if isinstance(reply, No) else No("leadership is transferred first", again=True)
+        return (
+            reply
+            if isinstance(reply, Rejection)
+            else Rejection("leadership is transferred first", again=True)
+        )
 
     async def _change(self, raft: Raft, change: MemberChange) -> Reply:
         term = raft.term
@@ -648,20 +662,20 @@ class Membership:
         assert raft is not None
         found = _named(raft.members, name)
         if name is not None and not found:
-            return No(f"no member is called {name}")
+            return Rejection(f"no member is called {name}")
         if found and found[0] == raft.member:
             return Done()
         target = found[0] if found else None
         if target in raft.replicas:
-            return No(f"{name} is a replica and cannot lead: promote it first")
+            return Rejection(f"{name} is a replica and cannot lead: promote it first")
         if raft.sole_voter:
-            return No(f"{self._node.name} is the only voter: promote a replica first")
-        asked, _ = await _await(lambda done: raft.transfer(target, lambda ok: done(ok, 0)))
-        for _ in range(40 if asked else 0):
+            return Rejection(f"{self._node.name} is the only voter: promote a replica first")
+        initiated, _ = await _await(lambda done: raft.transfer(target, lambda ok: done(ok, 0)))
+        for _ in range(40 if initiated else 0):
             await asyncio.sleep(0.05)
             if not raft.leading and raft.leader not in (None, raft.member):
                 return Done()
-        return No("that member is not ready to lead", again=True)
+        return Rejection("that member is not ready to lead", again=True)
 
 
 def _named(members: frozenset[str], name: str | None) -> list[str]:
@@ -681,7 +695,7 @@ def _is_outdated(request: Remove | SetRole, configuration: Configuration) -> boo
 
 def _may_take_effect(reply: Reply | None) -> bool:
     """Whether a change may commit after this reply. None stands for a lost reply."""
-    if not isinstance(reply, No):
+    if not isinstance(reply, Rejection):
         return True
     # Older leaders also send this text when they lose leadership after appending the change.
     return reply.why == CHANGE_IN_PROGRESS.why if reply.uncertain is None else reply.uncertain
@@ -694,8 +708,8 @@ def _may_be_replica(raft: Raft, peer: Hello) -> bool:
 
 def _check_supported(request: Request, peer: Hello) -> None:
     """Raise NotJoined instead of sending a request that the peer's program cannot decode."""
-    about_replicas = isinstance(request, FetchAsReplica | AddReplica | SetRole)
-    if about_replicas and peer.words < log_entries.REPLICAS_VERSION:
+    needs_replicas = isinstance(request, FetchAsReplica | AddReplica | SetRole)
+    if needs_replicas and peer.words < log_entries.REPLICAS_VERSION:
         raise NotJoined(replicas_unsupported(f"{peer.name} runs version {peer.version}"))
 
 

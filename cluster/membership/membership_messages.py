@@ -13,13 +13,13 @@ from cluster.transport.handshake import Address
 from cluster.transport.streams import FrameReader, FrameWriter
 
 
-class Standing(msgspec.Struct, frozen=True, tag=True):
+class StateRequest(msgspec.Struct, frozen=True, tag="Standing"):
     """Requests a node's state, and whether the sender is a member as of entry `index`."""
 
     index: int = 0
 
 
-class Stands(msgspec.Struct, frozen=True, tag=True):
+class NodeState(msgspec.Struct, frozen=True, tag="Stands"):
     """A node's state. `fresh`: it can form a cluster. `out`: the requester is not a member.
 
     `may_rejoin`: no operator removed the requester, so it can be added as a replica.
@@ -50,7 +50,7 @@ class Fetch(msgspec.Struct, frozen=True, tag=True):
     """Requests a snapshot. The response is its Meta, its chunks and an empty frame."""
 
 
-class More(msgspec.Struct, frozen=True, tag=True):
+class FetchEntries(msgspec.Struct, frozen=True, tag="More"):
     """Requests committed entries from index `start`. Follows Fetch."""
 
     start: int
@@ -61,7 +61,7 @@ class Entries(msgspec.Struct, frozen=True, tag=True):
     commit: int
 
 
-class Knock(msgspec.Struct, frozen=True, tag=True):
+class AddVoter(msgspec.Struct, frozen=True, tag="Knock"):
     """Requests to be added as a voter. The sender has all entries up to `index`."""
 
     index: int
@@ -72,7 +72,7 @@ class FetchAsReplica(msgspec.Struct, frozen=True, tag=True):
 
 
 class AddReplica(msgspec.Struct, frozen=True, tag=True):
-    """Requests to be added as a replica. An older leader would ignore a new field in Knock."""
+    """Requests to be added as a replica. An older leader would ignore a new field in AddVoter."""
 
 
 class SetRole(msgspec.Struct, frozen=True, tag=True):
@@ -100,7 +100,7 @@ class Done(msgspec.Struct, frozen=True, tag=True):
     """The request succeeded."""
 
 
-class No(msgspec.Struct, frozen=True, tag=True):
+class Rejection(msgspec.Struct, frozen=True, tag="No"):
     """The request was rejected. `leader` is a redirect, and `again` allows a retry."""
 
     why: str
@@ -111,18 +111,18 @@ class No(msgspec.Struct, frozen=True, tag=True):
 
 
 Request = (
-    Standing
+    StateRequest
     | Promise
     | Fetch
-    | More
-    | Knock
+    | FetchEntries
+    | AddVoter
     | Remove
     | Transfer
     | FetchAsReplica
     | AddReplica
     | SetRole
 )
-Reply = Stands | Entries | Done | No
+Reply = NodeState | Entries | Done | Rejection
 _requests: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Request)
 _replies: msgspec.msgpack.Decoder[Reply] = msgspec.msgpack.Decoder(Reply)
 encode = msgspec.msgpack.Encoder().encode

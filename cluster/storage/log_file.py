@@ -40,16 +40,16 @@ class Log:
 
     def compact(self) -> None:
         """Rewrite the file without free pages. No reader may be open."""
-        old, made = self._env, self._env.path / NEW
+        old, compacted = self._env, self._env.path / NEW
         try:
-            with made.open("wb") as file, translate_write_errors():
+            with compacted.open("wb") as file, translate_write_errors():
                 old.copy(old.begin_copy(), file.fileno())
                 os.fsync(file.fileno())
         except BaseException:
-            made.unlink(missing_ok=True)
+            compacted.unlink(missing_ok=True)
             raise
         old.close()
-        rename_durably(made, old.path / DATA)
+        rename_durably(compacted, old.path / DATA)
         self._env = Environment(old.path, JOURNAL_SPACES, map_size=self._map_size)
         self._env.on_read_only = old.on_read_only
         self._entries, self._meta = self._env.dbs

@@ -48,7 +48,7 @@ class Generation:
 
         def work(txn: lmdb.Transaction[bytes]) -> tuple[int, int]:
             rows, at = RowWriter(txn, self.env), self.applied
-            for index, term, content in kept:
+            for index, term, content in batch:
                 if content is None:
                     state_machine.mark(index, term, rows)
                 else:
@@ -56,7 +56,7 @@ class Generation:
                 at = (index, term)
             return at
 
-        kept = list(entries)
+        batch = list(entries)
         self.applied = self.env.write(work)
 
     def discard(self) -> None:

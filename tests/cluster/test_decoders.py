@@ -29,7 +29,7 @@ def test_frames_raise_their_documented_error(decode, frame, error):
 
 
 def test_membership_messages_are_unsupported():
-    request, reply = membership_messages.Remove("TEXT"), membership_messages.No("TEXT")
+    request, reply = membership_messages.Remove("TEXT"), membership_messages.Rejection("TEXT")
     assert membership_messages.decode_request(corrupt(encode(request))) is None
     assert membership_messages.decode_reply(corrupt(encode(reply))) is None
 

@@ -17,7 +17,7 @@ from cluster.configuration import (
 )
 from cluster.membership import membership, roles
 from cluster.membership.membership import BEHIND_MAX, CHANGE_IN_PROGRESS, VOTERS_CHANGED, Membership
-from cluster.membership.membership_messages import Done, No, Remove, SetRole
+from cluster.membership.membership_messages import Done, Rejection, Remove, SetRole
 from cluster.transport.handshake import Hello
 
 CONFIGURATION = Configuration(
@@ -97,12 +97,12 @@ def hello(member="1/new", **fields):
 
 
 def test_a_node_promises_only_one_peer_and_only_while_it_can_form_a_cluster(leader, node):
-    assert isinstance(leader._promise(hello()), No)
+    assert isinstance(leader._promise(hello()), Rejection)
     node.raft, node.replica = None, True
-    assert isinstance(leader._promise(hello()), No)
+    assert isinstance(leader._promise(hello()), Rejection)
     node.replica = False
     replies = [leader._promise(peer) for peer in (None, hello(), hello("1/other"), hello())]
-    assert [type(reply) for reply in replies] == [No, Done, No, Done]
+    assert [type(reply) for reply in replies] == [Rejection, Done, Rejection, Done]
 
 
 def test_a_join_needs_a_peer_and_a_cluster(leader, node):
@@ -116,13 +116,13 @@ def test_a_join_needs_a_peer_and_a_cluster(leader, node):
     ("peer", "behind", "reply", "is_added"),
     [
         (hello(), BEHIND_MAX, Done, True),
-        (hello(), BEHIND_MAX + 1, No, False),
+        (hello(), BEHIND_MAX + 1, Rejection, False),
         (hello("1/b"), 0, Done, False),
-        (hello("2/b"), 0, No, False),
-        (hello("1/removed"), 0, No, False),
-        (hello(words=1), 0, No, False),
-        (hello(schema=1), 0, No, False),
-        (hello(address=("b", 1)), 0, No, False),
+        (hello("2/b"), 0, Rejection, False),
+        (hello("1/removed"), 0, Rejection, False),
+        (hello(words=1), 0, Rejection, False),
+        (hello(schema=1), 0, Rejection, False),
+        (hello(address=("b", 1)), 0, Rejection, False),
     ],
 )
 async def test_adding_a_voter(leader, raft, peer, behind, reply, is_added):
@@ -132,13 +132,13 @@ async def test_adding_a_voter(leader, raft, peer, behind, reply, is_added):
 
 async def test_adding_a_replica(leader, raft, versions):
     for peer in (hello(cluster="theirs"), hello("1/removed"), hello("2/replica")):
-        assert isinstance(await leader._add_replica(raft, peer), No)
+        assert isinstance(await leader._add_replica(raft, peer), Rejection)
     assert await leader._add_replica(raft, hello("1/replica")) == Done()
     assert versions.enable_replicas.called
     assert raft.changes == []
     raft.respond("1/b")  # an unreachable replica can be replaced, but only once it has expired
     raft.accepts = False
-    assert isinstance(await leader._add_replica(raft, hello("2/replica")), No)
+    assert isinstance(await leader._add_replica(raft, hello("2/replica")), Rejection)
     assert raft.changes == [(EXPIRE, "1/replica")]
 
 
@@ -228,7 +228,7 @@ def test_the_changes_that_a_configuration_allows():
 async def test_a_removal_covers_an_expired_replica_with_the_same_name(leader, raft):
     raft.configuration = CONFIGURATION.apply(MemberChange(EXPIRE, "0/b", "", 0))
     raft.accepts = False
-    assert isinstance(await leader._remove(raft, Remove("b"), hello("1/c")), No)
+    assert isinstance(await leader._remove(raft, Remove("b"), hello("1/c")), Rejection)
     raft.accepts = True
     assert await leader._remove(raft, Remove("b"), hello("1/c")) == Done()
     assert raft.changes == [(REMOVE, "0/b"), (REMOVE, "0/b"), (REMOVE, "1/b")]

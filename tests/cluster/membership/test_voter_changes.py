@@ -5,7 +5,7 @@ import pytest
 from cluster import NotJoined, OutcomeUnknown
 from cluster.membership import membership, roles
 from cluster.membership.membership import Membership
-from cluster.membership.membership_messages import Done, No, Remove
+from cluster.membership.membership_messages import Done, Rejection, Remove
 from tests.cluster.tables import increment
 from tests.support.polling import eventually
 
@@ -56,7 +56,7 @@ async def test_an_uncommitted_removal_is_neither_done_nor_refused(members, monke
     ("first", "error"),
     [
         (None, OutcomeUnknown),
-        (No(membership.CHANGE_IN_PROGRESS.why, again=True), OutcomeUnknown),
+        (Rejection(membership.CHANGE_IN_PROGRESS.why, again=True), OutcomeUnknown),
         (membership.CHANGE_IN_PROGRESS, NotJoined),
     ],
     ids=["lost reply", "older leader", "not appended"],
@@ -67,7 +67,7 @@ async def test_a_rejection_is_definite_only_if_every_attempt_was(
     a = await members.open("a")
     b = await members.join("b", a)
     await b.store.barrier()
-    replies = [No("rejected"), first]
+    replies = [Rejection("rejected"), first]
 
     async def reply(reader, writer, request):
         if (found := replies.pop()) is None:

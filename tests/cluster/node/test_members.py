@@ -15,7 +15,7 @@ from cluster.consensus import contact, snapshots
 from cluster.consensus.snapshots import load
 from cluster.membership.connection_manager import ConnectionManager
 from cluster.membership.membership import PROBE_FAILURES_MAX
-from cluster.membership.membership_messages import Stands, decode_reply
+from cluster.membership.membership_messages import NodeState, decode_reply
 from cluster.transport.handshake import Link
 from cluster.transport.streams import FrameWriter
 from tests.cluster.members import SECONDS, Members, Seen, get, peers_of, written
@@ -324,7 +324,7 @@ async def test_a_stalled_copy_is_abandoned_only_when_its_source_stops_responding
 
     async def stalling_write(self: FrameWriter, content: bytes) -> None:
         nonlocal probes
-        probes += stalled.is_set() and isinstance(decode_reply(content), Stands)
+        probes += stalled.is_set() and isinstance(decode_reply(content), NodeState)
         marker = {"snapshot": b"snap-", "entries": b"Entries"}.get(stalls_at)
         if marker in content[:20] if marker else not content:
             stalled.set()

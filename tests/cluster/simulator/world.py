@@ -75,7 +75,7 @@ class Disk:
         self.identity = identity
 
 
-class Carrier:
+class FrameTransport:
     """The wires of one running member."""
 
     def __init__(self, world: World, me: str) -> None:
@@ -220,7 +220,7 @@ class World:
             snapshot_entries=1 << 30,
             on_ready=lambda: None,
             on_applied=lambda done: None,
-            carrier=lambda _: Carrier(self, member),
+            carrier=lambda _: FrameTransport(self, member),
             clock=lambda: self.clock() + offset,
             on_crash=self.ended_itself,
         )
