@@ -155,6 +155,7 @@ class Snapshots:
         self._threads: list[threading.Thread] = []
         self._sending: dict[Any, _OutgoingTransfer] = {}
         self._receiving: _IncomingTransfer | None = None
+        self._taking_name = self._incoming_name = ""  # files that META does not list yet
         self._incoming_files: list[IO[bytes]] = []
         self._installing = False
         self._received: ReceivedSnapshot | None = None
@@ -202,15 +203,16 @@ class Snapshots:
         addresses = self.addresses()
 
         def work() -> None:
+            phase = DONE
             try:
                 self._take(copy, last, before, members, addresses)
-                self._phase = DONE
             except Exception as error:
                 unexpected = not isinstance(error, Damaged)
                 log.error("snapshot at %d failed: %s", last[1], error, exc_info=unexpected)
-                with suppress(OSError):
-                    self._remove_others()
-                self._phase = FAILED
+                phase = FAILED
+            self._taking_name = ""
+            self._remove_others()
+            self._phase = phase
 
         self._run(work)
 
@@ -451,7 +453,7 @@ class Snapshots:
         """Discard a received snapshot that is not newer than the local commit index."""
         log.info("discarding the outdated snapshot at %d", arrived.meta.index)
         arrived.rows.discard()
-        self._remove_others()
+        self._release_incoming_file()
         self._installing = False
 
     def install_received(self, arrived: ReceivedSnapshot) -> None:
@@ -462,6 +464,12 @@ class Snapshots:
         self._count(arrived.meta)
         self._state.switch(arrived.rows)
         self._journal.rebase(arrived.meta.index, arrived.meta.members, arrived.meta.non_voters)
+        self._release_incoming_file()
+
+    def _release_incoming_file(self) -> None:
+        """Delete the received snapshot or its predecessor, which is slow for a large file."""
+        self._incoming_name = ""
+        self._run(self._remove_others)
 
     def deserialize(self) -> tuple[None, LogEntry, LogEntry, list[str]]:
         """Give PySyncObj the last two entries and the peers of the installed snapshot."""
@@ -519,7 +527,7 @@ class Snapshots:
     def _begin_receiving(self, piece: Piece) -> None:
         self._abort_receiving()
         meta = msgspec.msgpack.decode(piece.content, type=Meta)
-        name = f"snap-{meta.index}-{secrets.token_hex(4)}.mdb"
+        name = self._incoming_name = f"snap-{meta.index}-{secrets.token_hex(4)}.mdb"
         meta = msgspec.structs.replace(meta, file=name)  # never overwrite the current snapshot
         path = self.path / name
         try:
@@ -559,7 +567,7 @@ class Snapshots:
         members: Configuration,
         addresses: dict[str, tuple[str, int]],
     ) -> None:
-        name = f"snap-{last[1]}-{secrets.token_hex(4)}.mdb"
+        name = self._taking_name = f"snap-{last[1]}-{secrets.token_hex(4)}.mdb"
         target = self.path / name
         copy(target)
         digest, size = _digest(target)
@@ -578,17 +586,18 @@ class Snapshots:
                 return
             replace_file(self.path / META, msgspec.msgpack.encode(meta))
             self.meta = meta
-        self._remove_others()
 
     def _remove_others(self) -> None:
-        keep = {META} if self.meta is None else {META, self.meta.file}
-        if self._receiving is not None:
-            keep.add(self._receiving.path.name)
-        if self._installing:
-            return
-        for file in self.path.iterdir():
-            if file.name not in keep:
-                file.unlink(missing_ok=True)
+        """Delete the files that are neither the snapshot nor being written. From any thread."""
+        with suppress(OSError):  # repeated after the next snapshot
+            with self._lock:  # excludes the temporary file of META
+                files = list(self.path.iterdir())  # first: a name is set before its file exists
+                in_use = {META, self._taking_name, self._incoming_name}
+                if self.meta is not None:
+                    in_use.add(self.meta.file)
+            for file in files:
+                if file.name not in in_use:
+                    file.unlink(missing_ok=True)
 
     def _run(self, work: Callable[[], None]) -> None:
         self._threads = [one for one in self._threads if one.is_alive()]
