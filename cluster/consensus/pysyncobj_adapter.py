@@ -280,6 +280,12 @@ class Core(SyncObj):  # type: ignore[misc]
             self._reconfigured = False
             self._raft.reload_configuration()
 
+    def record_response(self, member: str) -> None:
+        """Report that a voter responds, although it acknowledges no entry during a transfer (H9)."""
+        if member in self.others:
+            response = {"next_node_idx": 0, "reset": False, "success": False}
+            self.deliver(member, {"type": "next_node_idx", **response})
+
     # Triggers
 
     def send_entries(self) -> None:

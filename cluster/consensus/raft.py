@@ -452,6 +452,8 @@ class Raft:
         accepted = FROM_REPLICAS if member in self.replicas else FROM_ANYONE
         if member not in self.others and kind not in accepted:
             return
+        if kind == "taken" or (self.snapshots.sending and member in self.snapshots.recipients):
+            self._core.record_response(member)
         if kind == "next_node_idx" and member in self.replicas:
             self._feed.receive(member, message)
         elif kind == "taken":
