@@ -490,6 +490,10 @@ class Raft:
 
     def outgoing(self, member: str, message: Message) -> bool:
         """Send a message of PySyncObj, unless the filter stops it."""
+        if "prevLogIdx" in message and self.snapshots.sending:
+            # A new term or a late acknowledgment has ended the transfer. The receiver may discard
+            # its part, so a later transfer must begin with the first chunk.
+            self.snapshots.cancelTransmisstion(Member(member))
         return self.guard.outgoing(member, message)
 
     def has_wire(self, member: str) -> bool:
