@@ -76,7 +76,7 @@ class MessageFilter:
             case "append_entries" if message.get("entries"):
                 if self._backlog(member) > BACKLOG_BYTES_MAX:
                     self.counts["held back"] += 1  # the next acknowledgement starts it again
-                    message = _heartbeat(message["term"], 0)
+                    message = heartbeat(message["term"], 0)
         return self._send(member, message)
 
     def incoming(self, member: str, message: Message) -> None:
@@ -114,7 +114,7 @@ class MessageFilter:
 
     def _heartbeat_only(self, member: str, term: int) -> None:
         """Deliver only a heartbeat while a snapshot is being installed. Acknowledge nothing."""
-        self._deliver(member, _heartbeat(term, 0))
+        self._deliver(member, heartbeat(term, 0))
         self._send_append_response(member, self._journal.last_index + 1, reset=False, success=False)
 
     def _append_new_entries(self, member: str, message: Message) -> None:
@@ -133,8 +133,7 @@ class MessageFilter:
         if known == len(entries) and prev_log_index < journal.last_index:
             self.counts["contained"] += 1
             matched = prev_log_index + known
-            heartbeat = _heartbeat(message["term"], min(message["commit_index"], matched))
-            self._deliver(member, heartbeat)
+            self._deliver(member, heartbeat(message["term"], min(message["commit_index"], matched)))
             self._send_append_response(member, matched + 1, reset=False, success=True)
             return
         if known:
@@ -157,7 +156,7 @@ class MessageFilter:
         if conflict:
             self._conflict_term = term
         start = self._raft.commit if self._conflict_term == term else self._journal.last_index
-        self._deliver(member, _heartbeat(term, 0))
+        self._deliver(member, heartbeat(term, 0))
         self._send_append_response(member, start + 1, reset=True, success=False)
 
     def _send_append_response(self, member: str, index: int, *, reset: bool, success: bool) -> None:
@@ -165,5 +164,6 @@ class MessageFilter:
         self.outgoing(member, {"type": "next_node_idx", **response})
 
 
-def _heartbeat(term: int, commit: int) -> Message:
+def heartbeat(term: int, commit: int) -> Message:
+    """A message from the leader without entries."""
     return {"type": "append_entries", "term": term, "commit_index": commit}

@@ -23,7 +23,7 @@ from cluster.consensus.contact import Contact
 from cluster.consensus.divergence import Divergence
 from cluster.consensus.history import History
 from cluster.consensus.journal import NO_OP, Journal, LogEntry
-from cluster.consensus.message_filter import BACKLOG_BYTES_MAX, REGULAR, MessageFilter
+from cluster.consensus.message_filter import BACKLOG_BYTES_MAX, REGULAR, MessageFilter, heartbeat
 from cluster.consensus.messages import Message
 from cluster.consensus.peers import Peers
 from cluster.consensus.pysyncobj_adapter import Core, Member
@@ -755,12 +755,16 @@ class Raft:
         received = self.snapshots.pop_received()
         if received is None:
             return
-        if received.meta.index <= self.commit:
+        meta = received.meta
+        if meta.index <= self.commit or self.journal.term_at(meta.index) == meta.term:
+            # Installing it would delete the acknowledged entries that follow it (C14).
             self.snapshots.discard_received(received)
+            if leader is not None and leader != self.member:
+                # Without the new commit index, a conflicting suffix would request it again.
+                self._core.deliver(leader, heartbeat(self.term, meta.index))
             return
         self.snapshots.install_received(received)
         self.history.reload()
-        meta = received.meta
         if not self._core.resume_from_snapshot(meta.index):
             self._crash(f"the snapshot at {meta.index} could not be installed")
             return

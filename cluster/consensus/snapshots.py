@@ -450,7 +450,7 @@ class Snapshots:
         return found
 
     def discard_received(self, arrived: ReceivedSnapshot) -> None:
-        """Discard a received snapshot that is not newer than the local commit index."""
+        """Discard a received snapshot whose last entry this member already has."""
         log.info("discarding the outdated snapshot at %d", arrived.meta.index)
         arrived.rows.discard()
         self._release_incoming_file()
