@@ -57,9 +57,8 @@ class RaftCallbacks(Protocol):
 
     journal: Journal
 
-    @property
-    def voting(self) -> bool:
-        """Whether this member is a voter according to its log."""
+    def may_campaign(self) -> bool:
+        """Whether this member may start an election now."""
 
     def outgoing(self, member: str, message: Message) -> bool:
         """Send a message from PySyncObj. Returns whether it was queued."""
@@ -187,7 +186,7 @@ class Core(SyncObj):  # type: ignore[misc]
 
     def _SyncObj__connectedToAnyone(self) -> bool:
         """PySyncObj's last condition for starting an election."""
-        return self._raft.voting and bool(SyncObj._SyncObj__connectedToAnyone(self))
+        return self._raft.may_campaign() and bool(SyncObj._SyncObj__connectedToAnyone(self))
 
     def set_voters(self, others: frozenset[str]) -> None:
         """Set the other members that PySyncObj replicates to and counts."""

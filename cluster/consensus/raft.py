@@ -488,6 +488,12 @@ class Raft:
         newest = next(reversed(changes), 0)
         return newest <= self.applied or changes[newest].member != member
 
+    def may_campaign(self) -> bool:
+        """False if an election is unsafe, cannot be won or would depose a healthy leader (M5)."""
+        if not self.voting or self.installing or self.abstains or self.suspended:
+            return False
+        return not self.others or self._core.transfer_requested or self.peers.may_campaign()
+
     def outgoing(self, member: str, message: Message) -> bool:
         """Send a message of PySyncObj, unless the filter stops it."""
         if "prevLogIdx" in message and self.snapshots.sending:
@@ -630,19 +636,9 @@ class Raft:
         self._on_members(None)
 
     def _postpone_election(self) -> None:
-        """Postpone an election that cannot be won or would depose a healthy leader (M5)."""
-        core, now = self._core, self._clock()
-        if not core.election_due(now):
-            return
-        may_campaign = not self.others or core.transfer_requested or self.peers.may_campaign()
-        if (
-            not self.voting
-            or self.installing
-            or self.abstains
-            or self.suspended
-            or not may_campaign
-        ):
-            core.postpone_election(now + ELECTION_DELAY_SECONDS)
+        now = self._clock()
+        if self._core.election_due(now) and not self.may_campaign():
+            self._core.postpone_election(now + ELECTION_DELAY_SECONDS)
 
     def _after_commands(self) -> None:
         """Called in each tick, after new entries were appended and before it waits."""
