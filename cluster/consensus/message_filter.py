@@ -96,7 +96,9 @@ class MessageFilter:
 
     def _is_first_vote(self, member: str, term: int) -> bool:
         """Whether this is the member's first vote in this term."""
-        if self._voters[0] != term:
+        if term < self._voters[0]:
+            return False  # obsolete, and must not reset the votes of the newer term
+        if term > self._voters[0]:
             self._voters = (term, set())
         first = member not in self._voters[1]
         self._voters[1].add(member)
