@@ -13,7 +13,9 @@ import json
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Callable
+from concurrent import futures
 from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Final, NamedTuple
@@ -23,6 +25,9 @@ import lmdb.verify
 IN_PROCESS_BYTES_MAX: Final = 2 << 20
 """A smaller file is checked faster than a process starts."""
 POLL_SECONDS: Final = 0.1
+CHILD_SECONDS: Final = 60.0
+CHILD_BYTES_PER_SECOND: Final = 1 << 20
+"""A child process has failed after CHILD_SECONDS plus the time to read its file at this rate."""
 UNREADABLE: Final = frozenset({errno.ENOENT, errno.EIO, errno.EBADMSG, 117})
 """Errors that concern the file itself. 117 is EUCLEAN, which only Linux defines."""
 
@@ -65,15 +70,23 @@ def _check_in_child(
 ) -> Result:
     command = [sys.executable, "-P", __file__, str(path), "digest" if digest else "structure"]
     pipe = subprocess.PIPE
-    # A new session, so that Ctrl-C reaches only the node.
-    with subprocess.Popen(command, stdin=pipe, stdout=pipe, start_new_session=True) as child:
-        unsent: bytes | None = meta_pages
-        while not canceled():
-            with suppress(subprocess.TimeoutExpired):
-                problem, spaces, *rest = json.loads(child.communicate(unsent, POLL_SECONDS)[0])
-                return Result(problem, tuple(spaces), *rest)
-            unsent = None
-        child.kill()
+    deadline = time.monotonic() + CHILD_SECONDS + path.stat().st_size / CHILD_BYTES_PER_SECOND
+    with (
+        # A new session, so that Ctrl-C reaches only the node.
+        subprocess.Popen(command, stdin=pipe, stdout=pipe, start_new_session=True) as child,
+        futures.ThreadPoolExecutor(1, "file-check") as executor,
+    ):
+        try:
+            # One call in a thread: after a timeout, `communicate` never sends the remaining input.
+            output = executor.submit(child.communicate, meta_pages)
+            while not canceled():
+                if futures.wait([output], POLL_SECONDS).done:
+                    problem, spaces, *rest = json.loads(output.result()[0])
+                    return Result(problem, tuple(spaces), *rest)
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"the process that checks {path} does not finish")
+        finally:
+            child.kill()
     raise Canceled
 
 
