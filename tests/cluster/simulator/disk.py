@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.consensus.journal import Identity
 from cluster.storage import state_machine
 from cluster.storage.environment import ReadOnlyHandler
 from cluster.storage.state_machine import Applied, Space
@@ -22,6 +23,7 @@ class MemoryLog:
         self.stored: dict[int, bytes] = {}
         self.named: dict[bytes, bytes] = {}
         self.order: list[int] = []
+        self.allocated = 0
 
     def entries(self, start: int = 0, stop: int = 1 << 63) -> Iterator[tuple[int, bytes]]:
         first = bisect.bisect_left(self.order, start)
@@ -32,7 +34,10 @@ class MemoryLog:
         """No disk of the simulator becomes read-only."""
 
     def size(self) -> int:
-        return 0
+        return self.allocated
+
+    def compact(self) -> None:
+        self.allocated = 0
 
     def values(self) -> dict[bytes, bytes]:
         return dict(self.named)
@@ -49,6 +54,7 @@ class MemoryLog:
             for index in range(*span) if span else ():
                 self.stored.pop(index, None)
         self.stored.update(added)
+        self.allocated += sum(len(entry) for _, entry in added)
         self.named.update(values)
         if added and cut == drop == (0, 0):
             self.order.extend(index for index, _ in added)
@@ -97,6 +103,14 @@ class MemoryGeneration:
         self.tables: Tables = msgspec.msgpack.decode(path.read_bytes(), type=Tables)
         self.applied = state_machine.applied(_Rows(self.tables))
 
+    def replay(self, entries: Iterable[tuple[int, int, bytes | None]]) -> None:
+        for index, term, content in entries:
+            if content is None:
+                state_machine.mark(index, term, _Rows(self.tables))
+            else:
+                state_machine.apply(index, term, content, _Rows(self.tables))
+            self.applied = (index, term)
+
     def discard(self) -> None: ...
 
 
@@ -106,12 +120,14 @@ class MemoryState:
     def __init__(self) -> None:
         self.tables: Tables = {space: {} for space in Space}
         self.applied = (0, 0)
-        self.noted: Callable[[int, bytes, Applied], None] = lambda index, entry, done: None
+        self.generation = 1
+        self._switched_at = 0
+        self.on_applied: Callable[[int, bytes, Applied], None] = lambda index, entry, done: None
 
     def apply(self, index: int, term: int, entry: bytes) -> Applied:
         done = state_machine.apply(index, term, entry, _Rows(self.tables))
         self.applied = (index, term)
-        self.noted(index, entry, done)
+        self.on_applied(index, entry, done)
         return done
 
     def mark(self, index: int, term: int) -> None:
@@ -136,7 +152,8 @@ class MemoryState:
         return copy
 
     def size(self) -> int:
-        return 1000
+        """Each entry leaves free pages, so that compaction becomes due."""
+        return 1000 * (self.applied[0] - self._switched_at)
 
     def sync(self) -> None: ...
 
@@ -152,3 +169,16 @@ class MemoryState:
 
     def switch(self, rows: MemoryGeneration) -> None:
         self.tables, self.applied = rows.tables, rows.applied
+        self.generation += 1
+        self._switched_at = self.applied[0]
+
+
+class Disk:
+    """The data that outlives a crash of one member."""
+
+    def __init__(self, root: Path, identity: Identity) -> None:
+        self.log = MemoryLog()
+        self.state = MemoryState()
+        self.path = root / identity.member.replace("/", "-")
+        self.path.mkdir()
+        self.identity = identity

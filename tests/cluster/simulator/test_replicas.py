@@ -9,8 +9,9 @@ import pytest
 
 from cluster.consensus.peers import Peers
 from cluster.consensus.raft import Raft
+from tests.cluster.simulator.invariants import Broken
 from tests.cluster.simulator.replicas import ReplicaWorld
-from tests.cluster.simulator.world import Broken, run
+from tests.cluster.simulator.world import run
 
 CHUNK = 10
 

@@ -6,8 +6,9 @@ from unittest.mock import Mock
 import pytest
 
 from cluster.consensus.divergence import Divergence
+from tests.cluster.simulator.invariants import Broken
 from tests.cluster.simulator.rollbacks import RollbackWorld
-from tests.cluster.simulator.world import Broken, run
+from tests.cluster.simulator.world import run
 
 
 def run_seeds(first, count):
