@@ -7,8 +7,10 @@ from unittest import mock
 
 import pytest
 
-from cluster.configuration import ADD, MemberChange, name_of
+from cluster import DiskFull
+from cluster.configuration import ADD, REMOVE, MemberChange, name_of
 from cluster.consensus import messages, snapshots
+from tests.cluster.simulator.disk import MemoryGeneration, MemoryLog, MemoryState
 from tests.cluster.simulator.parameters import Parameters
 from tests.cluster.simulator.progress import require_commit, require_convergence
 from tests.cluster.simulator.world import CLOCK_STEP, ROUND_SECONDS, simulate
@@ -201,7 +203,10 @@ def test_a_snapshot_does_not_delete_acknowledged_entries_that_follow_it(world, i
     network.deliver(third, leader)
     take_snapshots(world, leader)
     network.repair()
-    wait_for_transfer(world, follower)
+    world.run_until(lambda: world.running[follower].installing, 2, "no transfer")
+    network.delayed.add((leader, follower))
+    wait(world, 0.1)
+    assert world.running[follower].applied == world.running[leader].snapshots.meta.index
     require_convergence(world, 2)
 
 
@@ -216,6 +221,118 @@ def test_a_transfer_is_repeated_after_a_disk_error(world, behind, step):
         world.run_until(lambda: receiver.transfer_failure, 2, "no failure")
     require_convergence(world, snapshots.RETRY_TRANSFER_SECONDS + 2)
     assert not receiver.transfer_failure
+
+
+def test_a_snapshot_that_becomes_unreadable_during_a_transfer_is_replaced(world, behind):
+    _, follower, _ = behind
+    world.start(follower)
+    wait_for_transfer(world, follower)
+    sender = world.leader().snapshots
+    [transfer] = sender._sending.values()
+    with mock.patch.object(transfer.file, "read", side_effect=OSError("I/O error")):
+        require_convergence(world, 2)
+    assert sender.meta.file != transfer.meta.file
+
+
+def test_a_malformed_chunk_does_not_end_a_transfer(world, behind):
+    leader, follower, _ = behind
+    world.start(follower)
+    wait_for_transfer(world, follower)
+    fields = {"term": world.leader().term, "commit_index": 0, "serialized": (b"?", True, False)}
+    inject(world, leader, follower, type="append_entries", **fields)
+    require_convergence(world, 2)
+
+
+def test_a_snapshot_of_another_cluster_is_rejected(world, behind):
+    _, follower, _ = behind
+    world.start(follower)
+    receiver = world.running[follower].snapshots
+    with mock.patch.object(receiver, "_cluster", "another"):
+        wait(world, 0.5)
+    assert "another cluster" in receiver.transfer_failure
+    assert receiver.meta is None
+
+
+@pytest.mark.parametrize("event", ["crash", "election"])
+def test_an_event_between_receiving_and_installing_a_snapshot(world, behind, event):
+    _, follower, third = behind
+    world.start(follower)
+    raft = world.running[follower]
+    world.run_until(lambda: raft.installing, 2, "no transfer")
+    world.jobs[follower].pop()()
+    if event == "crash":
+        world.crash(follower)
+    else:
+        position = {"last_log_index": 0, "last_log_term": 0}
+        inject(world, third, follower, type="request_vote", term=raft.term + 1, **position)
+    require_convergence(world, 5)
+
+
+# Taking snapshots and compacting
+
+
+def test_a_failed_snapshot_leaves_no_file_and_retains_the_log(world):
+    leader, indexes = world.leader(), []
+    with mock.patch.object(MemoryState, "inspect_copy", return_value=(0, 0)):
+        leader.snapshot(indexes.append)
+        wait(world, 0.2)
+    assert indexes == [None]
+    assert list(leader.snapshots.path.iterdir()) == []
+    assert leader.journal.first_index == 0
+
+
+@pytest.mark.parametrize(
+    ("owner", "step", "compacted"),
+    [(MemoryGeneration, "replay", False), (MemoryLog, "compact", True)],
+)
+def test_a_full_disk_during_a_compaction_loses_nothing(world, owner, step, compacted):
+    leader, results = world.leader(), []
+    with mock.patch.object(owner, step, side_effect=DiskFull("full")) as failing:
+        leader.compact(results.append)
+        world.round()
+        write(world, leader.member, 3)
+        wait(world, 0.2)
+    assert failing.called
+    assert results == [compacted]
+    require_convergence(world, 2)
+
+
+# Membership
+
+
+def test_a_joining_node_copies_only_committed_entries_that_follow_the_snapshot(world, ids):
+    leader, results = world.leader(), []
+    write(world, leader.member, 3)
+    take_snapshots(world, leader.member)
+    start = leader.applied + 1
+    write(world, leader.member, 2)
+    world.network.isolate(leader.member)
+    write(world, leader.member, 1)
+    for request in ((2, 1 << 20), (start, 1), (start, 1 << 20)):
+        leader.committed(*request, lambda entries, _: results.append(entries and len(entries)))
+    world.round()
+    assert results == [None, 1, 2]
+
+
+def test_the_last_voter_waits_for_the_leases_of_removed_members(world, ids):
+    leader = world.leader()
+    wait(world, 2)  # the leases that an earlier leader may have granted expire
+    for member in ids[1:]:
+        leader.change(MemberChange(REMOVE, member, "", 0), lambda done: None)
+        wait(world, 0.2)
+    assert leader.alone
+    assert world.running[ids[2]].lease_valid
+    world.run_until(lambda: leader.sole_lease_holder, 2, "leases are outstanding")
+    assert not world.running[ids[2]].lease_valid
+
+
+def test_only_a_response_to_a_later_ping_confirms_a_voter(world, ids):
+    leader, follower, third = ids
+    peers, since = world.running[follower].peers, world.clocks[follower]()
+    world.paused.add(third)
+    assert peers.responded_since(since) == set()
+    wait(world, 0.2)
+    assert peers.responded_since(since) == {leader}
 
 
 # Elections and leases
