@@ -447,7 +447,7 @@ class Raft:
         kind = message["type"]
         if self.suspended or not self.divergence.incoming(member, message):
             return
-        if self.abstains and kind == "request_vote":
+        if kind == "request_vote" and (self.abstains or self._was_removed(member)):
             return
         accepted = FROM_REPLICAS if member in self.replicas else FROM_ANYONE
         if member not in self.others and kind not in accepted:
@@ -547,6 +547,13 @@ class Raft:
         if (change := configuration.decode(entry)) is not None:
             self._on_members(change)
         return None
+
+    def _was_removed(self, member: str) -> bool:
+        """Whether a member's removal is committed.
+
+        Its own log may lack that entry, so two such members give each other their pre-votes.
+        """
+        return member in self.journal.configuration_at(self.applied).removed
 
     def _create_connections(self) -> RaftConnections:
         connections = RaftConnections(

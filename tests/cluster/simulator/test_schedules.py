@@ -326,6 +326,15 @@ def test_the_last_voter_waits_for_the_leases_of_removed_members(world, ids):
     assert not world.running[ids[2]].lease_valid
 
 
+def test_removed_voters_that_keep_running_do_not_depose_the_leader(world, ids):
+    leader, term = world.leader(), world.leader().term
+    for member in ids[1:]:
+        leader.change(MemberChange(REMOVE, member, "", 0), lambda done: None)
+        wait(world, 0.2)
+    world.run_until(lambda: world.running[ids[1]].term > term + 1, 5, "no campaign")
+    assert leader.term == term
+
+
 def test_only_a_response_to_a_later_ping_confirms_a_voter(world, ids):
     leader, follower, third = ids
     peers, since = world.running[follower].peers, world.clocks[follower]()
