@@ -72,9 +72,14 @@ class Parameters:
         heartbeat = chance.choice((0.07, 0.1, 0.14))
         election_min = heartbeat * chance.choice((3.5, 5))  # PySyncObj requires more than 3
         election_max = election_min * chance.choice((1.5, 2))
+        faults = tuple(fault for fault in FAULTS if chance.random() < FAULT_SHARE)
+        if "reordering" in faults:
+            # Unlike on a real connection, a whole window can overtake the first chunk. Only this
+            # timeout repairs that, so it must also end within the bound on progress.
+            constants["snapshots.STALLED_TRANSFER_SECONDS"] = 4.0
         return cls(
             voters=voters,
-            faults=tuple(fault for fault in FAULTS if chance.random() < FAULT_SHARE),
+            faults=faults,
             fault_rate=chance.choice((0.02, 0.04, 0.08)),
             round_rate=chance.choice((0.0, 0.01, 0.03)),
             job_rate=chance.choice((0.15, 0.3, 0.9)),
