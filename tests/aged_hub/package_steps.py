@@ -10,6 +10,7 @@ from tests.hexhub import grants
 from tests.hexhub.hubs import Person
 from tests.support import aged_hub as aged
 from tests.support.aged_hub import BUSY, LARGE_ORG, OLD_PACKAGE, POPULAR_PACKAGE
+from tests.support.locks import mix_lock
 
 REPOSITORY = f"/repos/{LARGE_ORG}"
 PACKAGE = f"{REPOSITORY}/packages/{OLD_PACKAGE}"
@@ -44,6 +45,20 @@ async def import_release(site: Site) -> None:
     await site.operator("POST", "/import/owner", owner | {"package": "migrated"})
     stand_in = {"package": "migrated", "username": aged.ADMIN}
     await site.operator("POST", "/import/owner/remove", stand_in)
+
+
+async def export_packages(site: Site) -> None:
+    started = await site.operator("POST", "/package-export", {"repository": LARGE_ORG})
+    query = f"?repository={LARGE_ORG}&export={started['export']}"
+    versions = [row.version for row in site.rows(s.Release, LARGE_ORG, OLD_PACKAGE)]
+    for path, body in (
+        ("lock", mix_lock({OLD: site.newest})),
+        (f"entry{query}", {"package": OLD_PACKAGE, "versions": versions}),
+        (f"lists{query}", {"packages": {OLD_PACKAGE: " ".join(versions)}}),
+    ):
+        assert await site.operator("POST", f"/package-export/{path}", body, writes=False)
+    exported = {"advisories": [aged.advisory("EXPORTED-2", OLD_PACKAGE, fixed="2.0.0")]}
+    await site.operator("POST", f"/import/advisories?repository={LARGE_ORG}", exported)
 
 
 async def change_owners(site: Site) -> None:
@@ -138,6 +153,7 @@ async def expire_releases(site: Site) -> None:
 STEPS = (
     publish,
     import_release,
+    export_packages,
     change_owners,
     approve,
     fetch_with_git,

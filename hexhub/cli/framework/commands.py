@@ -50,7 +50,12 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
         "packages.publishing",
         "packages.removals",
     ),
-    "package": ("packages.package", "packages.publishing", "packages.removals"),
+    "package": (
+        "packages.package",
+        "packages.package_export.command",
+        "packages.publishing",
+        "packages.removals",
+    ),
     "policy": ("security.policy",),
     "public-key": ("packages.public_key",),
     "publish": ("packages.publish",),

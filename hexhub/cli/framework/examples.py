@@ -80,6 +80,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "org publishing": ("acme --approvals 1 --secret-scan block",),
     "package allow": ("acme/jason", "hexpm/plug --wins own"),
     "package approve": ("acme/core 1.2.0",),
+    "package export": ("/srv/hex", "/srv/hex --repository acme", "hosted --lock mix.lock"),
     "package move": ("hexpm/core acme",),
     "package publishing": ("acme/core --secret-scan-ignore 'test/fixtures/*'",),
     "package reject": ("acme/core 1.2.0 --reason 'Missing changelog'",),

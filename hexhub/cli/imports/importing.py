@@ -44,8 +44,9 @@ def static(
 ) -> None:
     """Import a static registry built by `mix hex.registry build`.
 
-    FOLDER contains tarballs/, packages/ and public_key.
+    FOLDER contains tarballs/, packages/ and public_key. For a package export, it is DIR/repos/NAME.
     """
+    from hexhub.cli.imports.advisories import import_advisories
     from hexhub.cli.imports.pipeline import Pipeline
     from hexhub.cli.imports.static import open_static
     from hexhub.cli.imports.target import Target
@@ -53,6 +54,7 @@ def static(
     report, target = ImportReport(), Target(options, repository)
     source = open_static(folder, report)
     asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
+    import_advisories(options, folder, repository, report, dry_run=dry_run)
     report.finish(as_json=as_json, dry_run=dry_run)
 
 

@@ -17,6 +17,7 @@ import click
 from hexhub.cli.common import node_files
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, AccessDenied, is_unknown_route
+from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.mirroring import source_requests, upstream as named_upstreams
@@ -31,6 +32,12 @@ from hexhub.schema import PUBLIC
 CONCURRENCY = 8
 FETCH_TIMEOUT_S = 900.0
 """Outlasts the hub's own timeouts and retries for a download."""
+HOSTED_REASON = "it is published here"
+"""The reason with which the hub skips one of its own packages."""
+EXPORT_HINT = (
+    "hexhub: hosted packages are not part of a mirror export. To transfer them, run "
+    "`hexhub package export DIR --lock FILE`"
+)
 STATUS_LABELS = {"had": "already cached"}
 CIRCUIT_STATES = {
     "closed": "in use (circuit closed)",
@@ -154,6 +161,9 @@ def mirror_add(
         for file in parsed:
             found += source_requests.project_downloads(*file)
         results += _fetch_plugins(options, found, platforms, {row["path"] for row in results})
+    repositories = {each.organization for file in parsed for each in file.lock.releases}
+    if repositories - {PUBLIC, *named} or any(row["why"] == HOSTED_REASON for row in results):
+        click.echo(with_hub(EXPORT_HINT), err=True)
     report_results(results, as_json)
 
 

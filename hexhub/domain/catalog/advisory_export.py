@@ -1,4 +1,4 @@
-"""Converts stored advisories to OSV records for a mirror export, one upstream at a time."""
+"""Converts stored advisories to OSV records for an export, one repository at a time."""
 
 from __future__ import annotations
 
@@ -9,8 +9,13 @@ from hexhub.formats.dependencies import package_urls
 from hexhub.schema import PUBLIC, Advisory, AdvisoryRange, AffectedPackage
 
 
-def to_osv(row: Advisory, upstream: str, names: Set[str]) -> dict[str, Any] | None:
-    """Return the part of an advisory about the packages `names` of an upstream, if there is one."""
+def to_osv(
+    row: Advisory, upstream: str, names: Set[str], *, namespace: str = PUBLIC
+) -> dict[str, Any] | None:
+    """Return the part of an advisory about the packages `names` of an upstream, if there is one.
+
+    `namespace` is the repository that its package URLs name.
+    """
     record: dict[str, Any] = {"id": row.id, "modified": row.modified_at}
     if row.withdrawn_at is not None:
         record["withdrawn"] = row.withdrawn_at
@@ -39,7 +44,7 @@ def to_osv(row: Advisory, upstream: str, names: Set[str]) -> dict[str, Any] | No
         "references": [
             {"type": each.type, "url": each.url} for each in row.references if is_safe(each.url)
         ],
-        "affected": [_entry(one) for one in entries],
+        "affected": [_entry(one, namespace) for one in entries],
     }
 
 
@@ -53,9 +58,9 @@ def _score_type(vector: str) -> str:
     return "CVSS_V4" if vector.startswith("CVSS:4") else "CVSS_V3"
 
 
-def _entry(one: AffectedPackage) -> dict[str, Any]:
+def _entry(one: AffectedPackage, namespace: str) -> dict[str, Any]:
     # The import assigns the repository: the two hubs may know a vendor by different URLs.
-    purl = package_urls.build(PUBLIC, one.package)
+    purl = package_urls.build(namespace, one.package)
     return {
         "package": {"ecosystem": "Hex", "name": one.package, "purl": purl},
         "ranges": [{"type": "SEMVER", "events": _events(each)} for each in one.ranges],

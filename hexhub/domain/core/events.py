@@ -139,6 +139,7 @@ CHANGES: Mapping[str, str] = {
     "backup.create": "started a backup",
     "backup.verify": "started a backup verification",
     "backup.download": "downloaded a backup",
+    "registry.export": "started an export of hosted packages",
     "admin.request": "requested {operation} on {node}",
     "membership.join": "added {member} to the cluster",
     "membership.leave": "requested that {member} leave the cluster",

@@ -84,6 +84,13 @@ ROUTES = {
     "GET /setup/file": Behavior(Scope.NODE_STATE),
     "GET /audit": Behavior(job="audit export"),
     "GET /packages": Behavior(job="package list"),
+    # An export stays on one node, because a lagging one could report a new release as removed.
+    "POST /package-export": Behavior(Scope.NODE_STATE, idempotent=True),
+    "POST /package-export/lock": Behavior(Scope.NODE_STATE, idempotent=True),
+    "GET /package-export/releases": Behavior(Scope.NODE_STATE),
+    "GET /package-export/object": Behavior(Scope.NODE_STATE),
+    "POST /package-export/entry": Behavior(Scope.NODE_STATE, idempotent=True),
+    "POST /package-export/lists": Behavior(Scope.NODE_STATE, idempotent=True),
     "GET /retention/{repository}": Behavior(job="retention show"),
     "PUT /retention/{repository}": Behavior(job="retention set"),
     "POST /retention/{repository}/run": Behavior(job="retention run", stoppable=True),
@@ -93,6 +100,7 @@ ROUTES = {
     "POST /secrets/scan": Behavior(idempotent=True),  # starts its own job, with the same key
     "POST /jobs/{id}/stop": Behavior(idempotent=True),
     "POST /import/release": Behavior(idempotent=True),
+    "POST /import/advisories": Behavior(idempotent=True),
     "POST /import/docs": Behavior(idempotent=True),
     "POST /import/owner": Behavior(idempotent=True),
     "POST /import/owner/remove": Behavior(idempotent=True),

@@ -15,6 +15,8 @@ Kind: TypeAlias = Literal[
 
 NAME_MAX = 255  # characters
 PATH_MAX = 1024
+ADVISORIES_FILE = "advisories.json"
+"""The OSV records beside an exported static registry. Clients do not request this file."""
 
 # Some old public packages have uppercase names. Publishing is stricter.
 _NAME = re.compile(rf"[A-Za-z0-9_]{{1,{NAME_MAX}}}")

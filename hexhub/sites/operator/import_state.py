@@ -8,17 +8,19 @@ from typing import Any
 
 from cluster import Store
 from hexhub.derived import table_scans
+from hexhub.domain.catalog import advisories
 from hexhub.domain.publishing import import_history, imports
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Owner, Package, Release
+from hexhub.sites.operator.advisories import read_advisories
 from hexhub.sites.operator.importing import (
     import_origin,
     is_stored,
     parse_dependencies,
     target_repository,
 )
-from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
 
 LOOKUPS_AT_ONCE = 16
@@ -104,6 +106,18 @@ async def repair_dependencies(
         call.now,
     )
     return {"state": "repaired" if changed else "there"}
+
+
+@routes.post("/import/advisories", allow=WRITE)
+@Spec(returns="{read: int, changed: [str]}", query={"repository": str | None})
+async def import_advisories(call: Call, *, advisories_: list[Any]) -> object:
+    """Apply OSV records to the packages of a repository. Entries of other packages are retained."""
+    repository, entries = target_repository(call), await read_advisories(advisories_)
+    partial = {each.id for each in entries}
+    changed = await call.hub.store.transact(
+        advisories.merge, operator_origin(call), repository, entries, partial, call.now
+    )
+    return {"read": len(entries), "changed": changed}
 
 
 @routes.post("/import/owner/remove", allow=WRITE)

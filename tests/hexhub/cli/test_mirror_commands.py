@@ -165,6 +165,7 @@ async def test_what_rules_hold_back_is_not_fetched_ahead_and_the_exit_code_tells
         states = {row["path"]: (row["status"], row["why"]) for row in value["files"]}
         assert "deny oak" in states["tarballs/oak-1.0.0.tar"][1]
         assert states["packages/open"] == ("skipped", "it is published here")
+        assert "hexhub package export" in added.err
         assert states["tarballs/pine-1.0.0.tar"][0] == ("fetched" if fetched else "had")
     assert place.between.requests["/tarballs/oak-1.0.0.tar"] == 0
     await node("rules", "remove", "deny oak")

@@ -26,6 +26,7 @@ ARGUMENTS = {
     "import static": ". --user mara",
     "mirror add": "--lock mix.lock",
     "mirror import": "export.tar",
+    "package export": "hosted",
     "rules test": "--lock mix.lock",
     "upstream add": "oban https://vendor.example --org acme --fingerprint SHA256:x",
     "upstream set": "oban --org acme",

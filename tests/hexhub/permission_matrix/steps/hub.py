@@ -178,6 +178,20 @@ async def run_jobs(probe):
     await probe.get(f"{ADMIN}/jobs/{id}/result")
 
 
+async def export_packages(probe):
+    path = f"{ADMIN}/package-export"
+    query = f"export={(await probe.json('POST', path))['export']}&repository=acme"
+    await probe.post(f"{path}/lock", LOCK)
+    release, *_ = (await probe.json("GET", f"{path}/releases?{query}&package=sec"))["releases"]
+    version, checksum = release["version"], release["tarball"]
+    await probe.get(f"{path}/object?{query}&package=sec&version={version}&checksum={checksum}")
+    await probe.post(f"{path}/entry?{query}", {"package": "sec", "versions": [version]})
+    lists = await probe.json("POST", f"{path}/lists?{query}", {"packages": {"sec": version}})
+    await probe.post(
+        f"{ADMIN}/import/advisories?repository=acme", {"advisories": lists["advisories"]}
+    )
+
+
 async def maintain(probe):
     for path in (
         "backups/claim",
@@ -263,6 +277,7 @@ STEPS = (
     change_vendors,
     change_sources,
     run_jobs,
+    export_packages,
     maintain,
     refuse_node_operations,
     use_test_mode,

@@ -109,8 +109,13 @@ async def test_every_change_is_attributed_to_the_administrator(hub, root):
             assert added == [], route
         elif route.method != "GET" and response.status < 300 and not added:
             unaudited.append(f"{route.method} {route.pattern}")
-    # Two receive empty lists. A prefetch only fills the cache.
-    assert unaudited == ["POST /advisories", "PUT /setup", "POST /sources/fetch"]
+    # Three receive empty lists. A prefetch only fills the cache.
+    assert unaudited == [
+        "POST /advisories",
+        "PUT /setup",
+        "POST /import/advisories",
+        "POST /sources/fetch",
+    ]
 
 
 async def test_audit_records_name_the_affected_account_and_no_secret(hub, root):

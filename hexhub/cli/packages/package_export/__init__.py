@@ -1,0 +1,1 @@
+"""Exports hosted repositories as signed static registries."""

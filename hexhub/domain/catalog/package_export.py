@@ -1,0 +1,127 @@
+"""Selects the hosted releases of a package export, and builds its unsigned registry files."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import Any
+
+from cluster import Transaction, View
+from hexhub.domain.catalog import advisory_export, hosted_verdicts, packages, registry
+from hexhub.domain.core import audit, events
+from hexhub.domain.rules import package_sources, release_rules
+from hexhub.errors import Invalid, NotFound
+from hexhub.formats.dependencies.lockfile import LockedRelease
+from hexhub.formats.repository import registry as wire
+from hexhub.schema import PUBLIC, Advisory, AuditRecord, NamedUpstream, Organization, Package
+
+ACTION = "registry.export"
+LIFETIME = timedelta(days=1)
+ID_LENGTH_MAX = 64
+
+
+@dataclass(frozen=True)
+class Export:
+    """One repository of an audited export, at the time of a request."""
+
+    repository: str
+    include_blocked: bool
+    now: datetime
+
+
+def start(
+    tx: Transaction,
+    origin: audit.Origin,
+    repository: str | None,
+    include_blocked: bool,
+    now: datetime,
+) -> str:
+    """Audit an export and return its ID. Raises NotFound.
+
+    The ID is the key of the audit record, so no content can be read without a record.
+    """
+    if repository and repository != PUBLIC and tx.get(Organization, repository) is None:
+        raise NotFound(f"there is no organization {repository}")
+    params: audit.Params = {"repository": repository, "include_blocked": include_blocked}
+    row = audit.record(tx, origin, ACTION, params, now)
+    return f"{row.moment}_{row.n}"
+
+
+def find(view: View, origin: audit.Origin, id: str, repository: str, now: datetime) -> Export:
+    """Return the caller's export of a repository. Raises Invalid."""
+    moment, _, number = id[:ID_LENGTH_MAX].partition("_")
+    row = view.get(AuditRecord, moment, origin.by, number)
+    if row is None or row.action != ACTION or moment < events.format_timestamp(now - LIFETIME):
+        raise Invalid({"export": "is unknown or has expired: start the export again"})
+    if row.params["repository"] not in (None, repository):
+        raise Invalid({"export": "was started for another repository"})
+    return Export(repository, bool(row.params["include_blocked"]), now)
+
+
+def package_names(view: View, repository: str | None) -> dict[str, list[str]]:
+    """Return the package names of one repository, or of all."""
+    selected = [repository] if repository else [PUBLIC, *(r.name for r in view.scan(Organization))]
+    return {name: [row.name for row in view.scan(Package, name)] for name in selected}
+
+
+def is_mirrored(view: View, locked: LockedRelease) -> bool:
+    """Whether a locked release comes from an upstream. A deleted hosted package does not."""
+    if locked.organization != PUBLIC:
+        return view.get(NamedUpstream, locked.organization) is not None
+    hosted = packages.get_release(view, PUBLIC, locked.name, locked.version)
+    if hosted is not None and hosted.outer_checksum.hex() == locked.checksum:
+        return False
+    source = package_sources.claims(view, locked.name).source
+    return source is package_sources.PackageSource.UPSTREAM
+
+
+def blocked_releases(view: View, export: Export, name: str) -> release_rules.Blocked:
+    """Return the releases of a package that the export omits because of a rule."""
+    rules = release_rules.for_repository(view, export.repository)
+    if export.include_blocked or not rules.rules:
+        return {}
+    package = registry.package(view, export.repository, name, dependencies=False)
+    return hosted_verdicts.of_package(view, rules, package, export.now) if package else {}
+
+
+def build_entry(view: View, export: Export, name: str, versions: Collection[str]) -> bytes:
+    """Encode `packages/NAME` with those of `versions` that can be exported. Raises NotFound."""
+    package = registry.package(view, export.repository, name)
+    if package is None:
+        raise NotFound(f"there is no package {name}")
+    allowed = set(versions) - blocked_releases(view, export, name).keys()
+    releases = tuple(each for each in package.releases if each.version in allowed)
+    return wire.encode_package(replace(package, releases=releases))
+
+
+def build_lists(
+    view: View, export: Export, selection: Mapping[str, str]
+) -> tuple[bytes, bytes, list[dict[str, Any]]]:
+    """Encode `names` and `versions`, and return the OSV records of the listed releases.
+
+    `selection` has each package's versions, separated by spaces.
+    """
+    repository, names, versions = export.repository, [], []
+    advisories: dict[str, Advisory] = {}
+    for row in view.scan(Package, repository):
+        if row.name not in selection:
+            continue
+        allowed = set(selection[row.name].split()) - blocked_releases(view, export, row.name).keys()
+        releases = registry.sorted_releases(view, repository, row.name)
+        if releases := [each for each in releases if each.version in allowed]:
+            relevant = registry.relevant_advisories(view, repository, row.name, releases)
+            advisories.update((advisory.id, advisory) for advisory, _ in relevant)
+            names.append(wire.names_chunk(registry.names_entry(row)))
+            versions.append(
+                wire.versions_chunk(registry.versions_entry(row.name, releases, relevant))
+            )
+    records = (
+        advisory_export.to_osv(each, repository, selection.keys(), namespace=repository)
+        for each in advisories.values()
+    )
+    return (
+        wire.join(names, repository),
+        wire.join(versions, repository),
+        list(filter(None, records)),
+    )

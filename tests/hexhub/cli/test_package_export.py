@@ -1,0 +1,367 @@
+"""`hexhub package export`: content, repeats, interruptions, concurrent changes and file ownership."""
+
+import asyncio
+import itertools
+import json
+import random
+import shutil
+import sqlite3
+from contextlib import closing
+from hashlib import sha256
+from unittest.mock import Mock
+
+import pytest
+
+from hexhub.cli.packages.package_export import directory
+from hexhub.cli.packages.package_export.source import ExportSource
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import envelope, registry as wire
+from hexhub.schema import AuditRecord
+from hexhub.storage.damage import Damaged
+from hexhub.storage.local import LocalBlob
+from tests.hexhub.cli.commands import operated
+from tests.hexhub.packages import docs, package
+from tests.support.locks import mix_lock
+from tests.support.packages import Requirement
+
+CORE = "/api/repos/acme/packages/core/releases"
+ADMIN = "/api/admin"
+ALL = {"acme/core 1.0.0", "acme/core 2.0.0", "acme/web 1.0.0", "hexpm/open 1.0.0"}
+ADVISORY = {
+    "id": "ACME-1",
+    "summary": "Accepts any password",
+    "modified": "2026-01-01T00:00:00Z",
+    "database_specific": {"severity": "HIGH"},
+    "affected": [
+        {
+            "package": {"ecosystem": "Hex", "name": "core", "purl": "pkg:hex/acme/core"},
+            "versions": ["1.0.0"],
+        }
+    ],
+}
+
+
+class Site:
+    """A hub with the organization acme, and its export directory."""
+
+    def __init__(self, node, mara, folder):
+        self.node, self.mara, self.folder = node, mara, folder
+        self.acme = folder / "repos/acme"
+
+    @classmethod
+    async def create(cls, node, folder):
+        mara = await node.hub.user("mara", admin=True, permissions=("api", "repositories", "admin"))
+        await node.hub.organization("acme", mara)
+        return cls(node, mara, folder)
+
+    async def export(self, *options, code=0):
+        output = await self.node("package", "export", str(self.folder), "--json", *options)
+        assert output.code == code, output
+        return json.loads(output.out) if output.out else output.err
+
+    async def post(self, path, body=None, **more):
+        response = await self.mara.post(path, body, **more)
+        assert response.status < 300, response.body
+        return response
+
+    async def publish(self, body=None):
+        await self.post(
+            "/api/repos/acme/publish?replace=true", data=body or package("core", "3.0.0")
+        )
+
+    async def replace(self):
+        await self.publish(package("core", text="replaced"))
+
+    async def remove(self):
+        await self.post(f"{ADMIN}/repos/acme/packages/core/remove", {"reason": "Leaked a key"})
+
+    async def block(self):
+        await self.post(f"{ADMIN}/rules", {"kind": "deny", "pattern": "core", "repository": "acme"})
+
+    async def retire(self):
+        await self.post(f"{CORE}/1.0.0/retire", {"reason": "security", "message": "Update"})
+
+    async def rotate(self):
+        fingerprint = self.node.hub.hub.keys.registry.public.fingerprint
+        await self.post(f"{ADMIN}/signing-keys/rotate", {"replaces": fingerprint})
+
+    def lock(self, content):
+        path = self.folder.with_name(f"{sha256(content).hexdigest()}.lock")
+        path.write_bytes(content)
+        return f"--lock={path}"
+
+    def files(self):
+        paths = (each for each in self.folder.glob("repos/**/*") if each.is_file())
+        return {str(each.relative_to(self.folder)): each.read_bytes() for each in paths}
+
+    def stored(self, body):
+        (path,) = self.node.data_dir.parent.rglob(sha256(body).hexdigest())
+        return path
+
+    def releases(self, complete=True):
+        """Verify every registry as a client would, and return the listed releases."""
+        return {each for path in self.folder.glob("repos/*") for each in verify(path, complete)}
+
+
+def verify(folder, complete):
+    def read(path):
+        key = signing_key.load_public_key((folder / "public_key").read_bytes())
+        return wire.unseal(path.read_bytes(), key, size_max=1 << 20)
+
+    entries, listed = {}, {}
+    for path in folder.glob("packages/*"):
+        for each in wire.decode_package(read(path)).releases:
+            tarball = folder / f"tarballs/{path.name}-{each.version}.tar"
+            assert sha256(tarball.read_bytes()).digest() == each.outer_checksum
+            entries[path.name, each.version] = bool(each.retired)
+    for path in folder.glob("versions"):
+        for each in wire.decode_versions(read(path)).packages:
+            for index, version in enumerate(each.versions):
+                assert (folder / f"tarballs/{each.name}-{version}.tar").exists()
+                listed[each.name, version] = index in each.retired
+    if complete:
+        assert listed == entries
+        assert len(list(folder.glob("tarballs/*.tar"))) == len(listed)
+        lists = (wire.decode_names(read(path)) for path in folder.glob("names"))
+        assert {each.name for one in lists for each in one.packages} == {name for name, _ in listed}
+    return {f"{folder.name}/{name} {version}" for name, version in listed}
+
+
+@pytest.fixture
+async def site(tmp_path):
+    async with operated(tmp_path) as node:
+        site = await Site.create(node, tmp_path / "export")
+        await site.post("/api/publish", data=package("open"))
+        await site.publish(package("core"))
+        await site.publish(package("core", "2.0.0"))
+        needs = dict.fromkeys(("core", "open"), Requirement("~> 1.0"))
+        await site.publish(package("web", requirements=needs))
+        await site.post(f"{CORE}/1.0.0/docs", data=docs())
+        yield site
+
+
+def change_before(monkeypatch, step, change):
+    """Change the hub once, immediately before the export's first request of this kind."""
+    loop, original = asyncio.get_running_loop(), getattr(ExportSource, step)
+
+    def changed(*arguments):
+        monkeypatch.setattr(ExportSource, step, original)
+        asyncio.run_coroutine_threadsafe(change(), loop).result()
+        return original(*arguments)
+
+    monkeypatch.setattr(ExportSource, step, changed)
+
+
+async def test_another_hub_imports_the_export_without_a_difference(site, tmp_path_factory):
+    await site.retire()
+    await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY]})
+    assert (await site.export())["copied"] == 5
+    files = site.files()
+    assert site.releases() == ALL
+    assert site.folder.stat().st_mode & 0o777 == 0o700
+    for path in ("packages/core", "packages/web", "docs/core-1.0.0.tar.gz", "public_key"):
+        assert files[f"repos/acme/{path}"] == (await site.mara.get(f"/repos/acme/{path}")).body
+    with site.node.hub.hub.store.view() as view:
+        actors = [row.by for row in view.scan(AuditRecord) if row.action == "registry.export"]
+    assert actors == [site.node.audit_actor]
+
+    async with operated(tmp_path_factory.mktemp("other")) as node:
+        other = await Site.create(node, site.folder)
+        await other.rotate()  # test hubs share a key
+        for name in ("hexpm", "acme"):
+            command = ("import", "static", f"{site.folder}/repos/{name}", f"--repository={name}")
+            assert (await node(*command, "--user=mara", "--dry-run")).code == 0
+            assert (await other.mara.get(f"{ADMIN}/advisories")).value == []
+            assert "no differences" in (await node(*command, "--user=mara")).out
+        for path in ("packages/core", "packages/web", "versions"):
+            bodies = files[f"repos/acme/{path}"], (await other.mara.get(f"/repos/acme/{path}")).body
+            exported, imported = (
+                envelope.read_unverified(each, size_max=1 << 20) for each in bodies
+            )
+            assert imported == exported
+        await site.rotate()
+        await site.export()
+        assert "another hub" in await other.export(code=5)
+        assert site.releases() == ALL
+
+
+async def test_a_repeat_copies_only_changes_and_retains_granted_access(site):
+    await site.export()
+    site.folder.chmod(0o750)
+    assert (await site.export())["copied"] == 0
+    await site.publish()
+    await site.replace()
+    (site.acme / "tarballs/web-1.0.0.tar").write_bytes(b"damaged on this disk")
+    assert (await site.export())["copied"] == 3
+    assert site.releases() == ALL | {"acme/core 3.0.0"}
+    assert site.folder.stat().st_mode & 0o777 == 0o750
+
+
+async def test_staged_and_blocked_releases_are_excluded(site):
+    await site.export()
+    assert (await site.node("org", "publishing", "acme", "--approvals", "1")).code == 0
+    await site.publish()
+    await site.block()
+    report = await site.export()
+    assert (len(report["blocked"]), len(report["deleted"])) == (2, 4)
+    assert site.releases() == {"acme/web 1.0.0", "hexpm/open 1.0.0"}
+    await site.export("--include-blocked")
+    assert site.releases() == ALL
+
+
+async def test_selections_accumulate(site):
+    await site.export(site.lock(mix_lock({"acme/core": "1.0.0", "plug": "1.0.0"})))
+    assert site.releases() == {"acme/core 1.0.0"}
+    await site.export(site.lock(b'[{<<"web">>,{pkg,<<"web">>,<<"1.0.0">>},0}].'))
+    assert site.releases() == {"acme/core 1.0.0", "acme/web 1.0.0"}
+    await site.export("--repository=hexpm")
+    await site.export(site.lock(b"%{}"))
+    assert site.releases() == ALL - {"acme/core 2.0.0"}
+    assert "no organization" in await site.export("--repository=acne", code=3)
+    assert "is empty" in await site.export("--repository=", code=2)
+
+
+async def test_omitted_locked_releases_are_named(site):
+    await site.block()
+    await site.post(f"{ADMIN}/repos/hexpm/packages/open/remove", {"reason": "Leaked a key"})
+    lock = mix_lock(dict.fromkeys(("acme/core", "acme/absent", "other/lib", "open"), "1.0.0"))
+    replaced = mix_lock({"acme/web": "1.0.0"}, checksum="b" * 64)
+    omitted = (await site.export(site.lock(lock), site.lock(replaced), code=10))["omitted"]
+    for repository, name, reason in (
+        ("acme", "core", "--include-blocked"),
+        ("acme", "absent", "not published"),
+        ("acme", "web", "another checksum"),
+        ("hexpm", "open", "was removed"),
+        ("other", "lib", "no such repository"),
+    ):
+        assert reason in omitted[f"repos/{repository}/tarballs/{name}-1.0.0.tar"]
+    assert site.releases() == set()
+
+
+async def test_lost_objects_are_named_and_earlier_copies_are_retained(site):
+    await site.export("--repository=hexpm")
+    site.stored(package("open")).unlink()
+    site.stored(docs()).unlink()
+    site.stored(package("core", "2.0.0")).write_bytes(b"damaged")
+    omitted = (await site.export(code=10))["omitted"]
+    assert set(omitted) == {
+        "repos/acme/docs/core-1.0.0.tar.gz",
+        "repos/acme/tarballs/core-2.0.0.tar",
+    }
+    assert site.releases() == ALL - {"acme/core 2.0.0"}
+
+
+@pytest.mark.parametrize("problem", ["interrupted", "does not match"])
+async def test_a_large_object_that_fails_while_streaming_is_omitted(site, monkeypatch, problem):
+    async def chunks(self, start, end):
+        yield bytes(end - 1)
+        if problem == "interrupted":
+            raise Damaged("as S3 reports a corrupt object")
+        yield b"x"
+
+    await site.publish(package("large", text=random.Random(1).randbytes(300_000).hex()))
+    with monkeypatch.context() as patch:
+        patch.setattr(LocalBlob, "chunks", chunks)
+        omitted = (await site.export(code=10))["omitted"]
+    assert problem in omitted["repos/acme/tarballs/large-1.0.0.tar"]
+    if problem == "interrupted":  # the hub logs every aborted response
+        assert "corrupt object" in site.node.hub.faults.pop()
+    assert site.releases() == ALL
+    await site.export()
+    assert site.releases() == ALL | {"acme/large 1.0.0"}
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("step", ["download", "entry", "lists"])
+@pytest.mark.parametrize("change", ["publish", "replace", "remove", "block", "retire"])
+async def test_a_concurrent_change_leaves_a_consistent_registry(site, monkeypatch, step, change):
+    change_before(monkeypatch, step, getattr(site, change))
+    await site.export()
+    remaining = {each for each in ALL if "core" not in each or change not in ("remove", "block")}
+    assert site.releases() == remaining
+
+
+async def test_a_concurrent_key_rotation_fails_the_export(site, monkeypatch):
+    change_before(monkeypatch, "lists", site.rotate)
+    assert "rotated" in await site.export(code=7)
+    await site.export()
+    assert site.releases() == ALL
+
+
+@pytest.mark.release
+@pytest.mark.socket_only("the order of writes does not depend on the transport")
+async def test_an_export_can_be_interrupted_after_every_write(site, monkeypatch, tmp_path):
+    await site.export()
+    shutil.copytree(site.folder, tmp_path / "before")
+    await site.remove()
+    await site.publish(package("web", "2.0.0"))
+    await site.export()
+    expected = site.files()
+    for limit in itertools.count():
+        shutil.rmtree(site.folder)
+        shutil.copytree(tmp_path / "before", site.folder)
+        with monkeypatch.context() as patch:
+            sync = Mock(side_effect=[*[None] * limit, OSError("No space left on device")])
+            patch.setattr(directory, "sync_directory_if_possible", sync)
+            if (await site.node("package", "export", str(site.folder))).code == 0:
+                break
+        assert "acme/web 1.0.0" in site.releases(complete=False)
+        await site.export()
+        assert site.files() == expected
+    assert limit == 8
+
+
+async def test_foreign_files_are_neither_replaced_nor_deleted(site):
+    await site.export()
+    await site.publish()
+    foreign = dict.fromkeys(("repos/acme/tarballs/core-3.0.0.tar", "repos/acme/README"), b"mine")
+    for path, content in foreign.items():
+        (site.folder / path).write_bytes(content)
+    assert "core-3.0.0.tar, because no export wrote it" in await site.export(code=5)
+    await site.post(f"{ADMIN}/orgs/acme/remove", {"reason": "Team dissolved"})
+    edited = site.acme / "docs/core-1.0.0.tar.gz"
+    edited.write_bytes(b"edited")
+    assert str(edited) in await site.export(code=5)
+    edited.unlink()
+    await site.export()
+    assert {path: body for path, body in site.files().items() if "acme" in path} == foreign
+
+
+async def test_unsafe_directories_are_refused(site, tmp_path):
+    site.acme.mkdir(parents=True)
+    site.folder.chmod(0o755)
+    assert "chmod 700" in await site.export(code=2)
+    site.folder.chmod(0o700)
+    (site.acme / "docs").symlink_to(tmp_path)
+    assert "no export wrote it" in await site.export(code=5)
+    (site.acme / "docs").unlink()
+    with directory.open_directory(
+        site.folder, [site.node.hub.hub.keys.registry.public.fingerprint]
+    ):
+        assert "another export" in await site.export(code=1)
+    (tmp_path / "outside").touch()
+    with closing(sqlite3.connect(site.folder / directory.STATE / "files.db")) as record, record:
+        row = ("acme", "", "../../../outside", sha256().hexdigest())
+        record.execute("INSERT INTO files VALUES (?, ?, ?, ?)", row)
+    assert "invalid registry path" in await site.export(code=7)
+    assert (tmp_path / "outside").exists()
+
+
+@pytest.mark.socket_only("it calls the admin API directly")
+async def test_content_requires_the_callers_recent_audit_record(site):
+    id = (await site.post(f"{ADMIN}/package-export", {"repository": "acme"})).value["export"]
+    nora = await site.node.hub.user("nora", admin=True, permissions=("admin",))
+
+    async def status(caller=site.mara, export=id, repository="acme", name="core"):
+        query = f"export={export}&repository={repository}&package={name}&version=1.0.0"
+        checksum = sha256(package("core")).hexdigest()
+        return (
+            await caller.get(f"{ADMIN}/package-export/object?{query}&checksum={checksum}")
+        ).status
+
+    assert await status() == 200
+    for name in ("web", "%00", "x" * 2000):
+        assert await status(name=name) in (400, 404)
+    assert await status(nora) == await status(export="1") == await status(repository="hexpm") == 422
+    site.node.hub.clock.advance(86_401)
+    assert await status() == 422
