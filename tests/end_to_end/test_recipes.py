@@ -1,4 +1,4 @@
-"""The recipes of docs/mirror.md as they stand there, with mix and rebar3 as a clean machine has them.
+"""The recipes of docs/mirror.md and docs/air-gap.md, with mix and rebar3 on a clean machine.
 
 They run in a network of their own, where `hub` is a name and every port is free.
 
@@ -19,16 +19,19 @@ from typing import Any
 import pytest
 import yaml
 
+from hexhub.snippets import Target, render
 from tests.end_to_end.between import Between, between
 from tests.end_to_end.clean import Builds, Checkout, Machine, blocks
 from tests.end_to_end.mix import mix_home, require_mix
 from tests.end_to_end.rebar3 import Repository, require_rebar3
 from tests.end_to_end.test_mirror import mirroring
 from tests.support.node import ROOT, RunningNode, request
+from tests.support.origins import Origin
 from tests.support.own_network import own_network
-from tests.support.packages import mix_project, rebar3_project, tarball
+from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
 
 PAGE = (ROOT / "docs" / "mirror.md").read_text()
+AIR_GAP = (ROOT / "docs" / "air-gap.md").read_text()
 START, CLIENTS = "./scripts/cluster.sh start", "mix local.hex"
 PROJECT = (
     "defmodule Consumer.MixProject do\n  use Mix.Project\n"
@@ -176,28 +179,65 @@ def test_in_a_workflow(lab: Lab, hub: Hub) -> None:
     _fetched(client)
 
 
+def _lock_mixed_project(lab: Lab, hub: Hub, origin: Origin) -> Machine:
+    """Return a client whose project has a public, a private and a Git dependency."""
+    origin.repository("acme/vine").commit(mix_project("vine", "1.0.0"), tag="v1")
+    key = hub.run("""
+        .venv/bin/hexhub user create nora --email nora@example.com >/dev/null 2>&1
+        .venv/bin/hexhub org create acme --admin nora >/dev/null 2>&1
+        .venv/bin/hexhub key create all --user nora --permission api --permission repositories 2>/dev/null
+    """).strip()
+    client = lab.client("outside_client")
+    files = mix_project("billing", "1.0.0", '[{:elm, "~> 1.0"}]')
+    body = tarball("billing", "1.0.0", files, requirements={"elm": Requirement("~> 1.0")})
+    (client.home / "billing.tar").write_bytes(body)
+    added = (
+        f'{{:billing, "~> 1.0", repo: "acme"}}, {{:vine, git: "{origin.url}/acme/vine", tag: "v1"}}'
+    )
+    (client.directory / "mix.exs").write_text(PROJECT.replace("deps: [", f"deps: [{added}, "))
+    client.run(f"""
+        export HEX_MIRROR=http://127.0.0.1:4000 MIX_HOME={mix_home()}
+        curl -fsS -H 'Authorization: {key}' -H 'Content-Type: application/octet-stream' \\
+            --data-binary @$HOME/billing.tar $HEX_MIRROR/api/repos/acme/publish
+        curl -fsSo ~/hub.pem $HEX_MIRROR/public_key
+        mix hex.repo add acme $HEX_MIRROR/repos/acme --public-key ~/hub.pem --auth-key {key}
+        mix deps.get
+    """)
+    return client
+
+
 def test_over_an_air_gap(lab: Lab, hub: Hub) -> None:
     """The upstream is out of reach before the inside begins, and nobody asks for it."""
-    outside, inside = (text for kind, text in blocks(PAGE, "## Air gap") if kind == "sh")
-    client = lab.client("outside_client")
-    client.run(f"HEX_MIRROR=http://127.0.0.1:4000 MIX_HOME={mix_home()} mix deps.get")
-    shutil.copy(client.directory / "mix.lock", hub.machine.directory)
-    hub.machine.environment["HOME"] = str(client.home)
-    hub.run(outside)
+    with Origin(lab.folder / "origin").serve() as origin:
+        page = AIR_GAP.replace("https://github.com", origin.url)
+        export, start, import_, build = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
+        client = _lock_mixed_project(lab, hub, origin)
+        shutil.copy(client.directory / "mix.lock", hub.machine.directory)
+        hub.machine.environment["HOME"] = str(client.home)
+        assert "hexhub package export" in hub.run(export)
     hub.stop()  # It polls the upstream's lists.
     lab.way.requests.clear()
-    far = lab.hub("inside")
+    far, isolated = lab.hub("inside"), lab.client("inside_client")
     shutil.copy(hub.machine.directory / "mirror.tar", far.machine.directory)
-    index, start, take, *rest = inside.splitlines(keepends=True)
-    isolated = lab.client("inside_client")
+    shutil.copytree(hub.machine.directory / "hosted", far.machine.directory / "hosted")
+    for name in ("mix.exs", "mix.lock"):
+        shutil.copy(client.directory / name, isolated.directory)
+    selector = render("mix-selector", Target("https://connected.example.com", "acme"))
+    (isolated.directory / "config").mkdir()
+    (isolated.directory / "config/config.exs").write_text(f"import Config\n{selector}\n")
     with own_network():
         try:
-            far.run(index + start + take)
-            isolated.run("".join(rest))
+            started = far.machine.try_run(start)
+            assert started.code == 0, started.text
+            isolated.environment["HUB_KEY"] = started.stdout.split()[-1]
+            assert "no differences" in far.run(import_)
+            isolated.run(build)
             assert request(4000, "GET", "/packages/oak").status == 503
         finally:
             far.stop()
     _fetched(isolated)
+    compiled = {path.name for path in isolated.directory.glob("_build/dev/lib/*/ebin/*.beam")}
+    assert compiled == {"Elixir.Elm.beam", "Elixir.Billing.beam", "Elixir.Vine.beam"}
     assert lab.way.requests.total() == 0
 
 

@@ -349,6 +349,7 @@ topics:
     patched package, faster builds, without internet, bandwidth, verify upstream packages,
     purge cache, install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
     mirror all of hex.pm, asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
+  air-gap: air gap, offline hub, sneakernet, isolated network
   allowed-sources: >-
     GitHub dependency, heroicons, daisyui, precompiled NIF, rustler, esbuild, tailwind, bun,
     dart_sass, Phoenix assets, insteadOf, force push, deleted repository
@@ -471,6 +472,8 @@ topics:
   operations/load-balancers: >-
     HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway, 504 gateway timeout,
     could not resolve address, host not found in upstream
+  operations/package-export: >-
+    static registry, leave HexHub, uninstall, vendor lock-in, exit strategy, take packages with us
   operations/migration: >-
     import packages, existing packages, bulk import, hex.pm organization, Artifactory, Nexus,
     Cloudsmith, JFrog, mini_repo, MiniRepo, Gemfury, mix hex.registry build, static registry,
