@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import csv
-import io
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator
 from dataclasses import asdict, dataclass, field
 from datetime import date
 from itertools import islice
@@ -15,6 +13,7 @@ import msgspec
 
 from hexhub.domain.core import audit, events
 from hexhub.errors import BadRequest
+from hexhub.formats.text.spreadsheet import csv_line
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.schema import AuditRecord
@@ -166,10 +165,10 @@ async def _export_chunks(
     call: Call, scope: Scope, wanted: Filter, extension: str
 ) -> AsyncIterator[bytes]:
     # Excel needs the byte order mark to detect UTF-8.
-    chunk = bytearray(b"\xef\xbb\xbf" + _csv_line(COLUMNS) if extension == "csv" else b"")
+    chunk = bytearray(b"\xef\xbb\xbf" + csv_line(COLUMNS) if extension == "csv" else b"")
     async for record in _scan(call, scope, wanted):
         if wanted.matches(record):
-            chunk += _csv_line(_cells(record)) if extension == "csv" else _json_line(record)
+            chunk += csv_line(_cells(record)) if extension == "csv" else _json_line(record)
         if len(chunk) >= EXPORT_CHUNK_SIZE:
             yield bytes(chunk)
             chunk.clear()
@@ -192,12 +191,3 @@ def _cells(record: AuditRecord) -> tuple[str, ...]:
 def _json_line(record: AuditRecord) -> bytes:
     columns = dict(zip(COLUMNS, _cells(record), strict=True))
     return msgspec.json.encode({**columns, "params": record.params}) + b"\n"
-
-
-def _csv_line(cells: Iterable[str]) -> bytes:
-    """An apostrophe keeps spreadsheets from evaluating user text as a formula."""
-    line = io.StringIO()
-    csv.writer(line, quoting=csv.QUOTE_ALL).writerow(
-        f"'{cell}" if cell.lstrip().startswith(("=", "+", "-", "@")) else cell for cell in cells
-    )
-    return line.getvalue().encode()
