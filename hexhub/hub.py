@@ -61,6 +61,7 @@ from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.task_runner import TaskRunner
 from hexhub.tasks.clock_skew import ClockSkew
+from hexhub.tasks.download_history import DownloadRecorder
 from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
@@ -100,6 +101,8 @@ class AccessSettings:
     """Size limit of a package or docs archive, in bytes."""
     secret_scan: str = "warn"
     """Default action for a release that contains credentials. Organizations can override it."""
+    download_history_days: int = 90
+    """Retention of the download history. 0 turns it off."""
 
     def update_from(self, other: AccessSettings) -> None:
         """Copy all values from `other` in place."""
@@ -267,6 +270,7 @@ class Hub:
     backups: Schedule | None = None
     """None: BACKUP_DIR is not set."""
     counters: UsageCounters
+    download_history: DownloadRecorder
     backlogs: Backlogs
     clocks: ClockSkew | None = None
     """None without other members."""

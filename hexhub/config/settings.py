@@ -597,6 +597,15 @@ class Config:
         scope="cluster",
         live=True,
     )
+    download_history_days: int = _setting(
+        v.number(0, 3650),
+        90,
+        "Retention of the download history; 0 turns it off and deletes it",
+        scope="cluster",
+        unit="days",
+        bare=False,
+        live=True,
+    )
     basic_auth: bool = _setting(
         v.boolean,
         True,

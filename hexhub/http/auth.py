@@ -12,7 +12,7 @@ from cluster import NoLeader, View
 from hexhub.derived import invalidation
 from hexhub.derived.change_counters import EVERYTHING, slot_for
 from hexhub.domain.accounts import permissions, users
-from hexhub.domain.auth import job_keys, principals, tokens
+from hexhub.domain.auth import downloaders, job_keys, principals, tokens
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.errors import (
     BadRequest,
@@ -23,7 +23,7 @@ from hexhub.errors import (
     Unauthenticated,
 )
 from hexhub.formats.git.git_names import NETRC_LOGIN
-from hexhub.http import client_workarounds, otp, stale_permissions
+from hexhub.http import client_workarounds, otp, request_log, stale_permissions
 from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import Grant
 from hexhub.hub import Hub
@@ -113,8 +113,9 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
             )
             end = row.revoke_at if isinstance(row, Key) else row.expires_at
             ends.append(end.timestamp() if end else None)
-    if not rows:
-        return None
+        if not rows:
+            return None
+        downloader = downloaders.identify(view, actor, repository)
     if actor.user is not None:
         rows.append(invalidation.row_slot(Membership, repository, actor.user.username))
     for grant in actor.job:
@@ -128,6 +129,8 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
         stamp=hub.topics.counters.stamp((EVERYTHING, *rows)),
         until=min(end for end in ends if end is not None),
         actor=actor.name,
+        downloader=downloader,
+        log_fields=request_log.key_field(actor.key_name),
     )
 
 
@@ -167,6 +170,20 @@ async def repository_actor(call: Call) -> Actor:
     if value.startswith("Basic "):
         return await _look_up(call, key_actor, _credentials(value.removeprefix("Basic "))[1])
     return await _key_or_token_actor(call, value)
+
+
+def identify_sender(call: Call) -> Actor:
+    """Resolve a credential that the route does not require, without waiting or failing.
+
+    The local tables may be stale, so the result must not authorize anything.
+    """
+    value = header(call) or ""
+    try:
+        if value.startswith("Basic "):
+            return key_actor(call, _credentials(value.removeprefix("Basic "))[1])
+        return _secret_actor(call, value)
+    except (Unauthenticated, NoLeader):
+        return NOBODY
 
 
 async def _key_or_token_actor(call: Call, value: str) -> Actor:

@@ -39,7 +39,7 @@ def admit(
     values = match.groups()
     profile = lookup.profile(values[PROFILE_START:])
     grant = None
-    if profile.credential and not call.ignores_credential:
+    if profile.credential and (call.download or not call.ignores_credential):
         if call.cache_grant is None:
             return "uncacheable"
         grant = msgspec.structs.replace(call.cache_grant, credential=profile.credential)
@@ -68,6 +68,7 @@ def admit(
         deadline=terms.deadline,
         path=path,
         size=size,
+        download=call.download,
     )
     # Changes applied meanwhile must move their counters first: a memo may have missed them.
     call.hub.store.notify_subscribers()

@@ -16,6 +16,7 @@ from hexhub.formats.network import ip_addresses
 from hexhub.schema import Session
 
 if TYPE_CHECKING:
+    from hexhub.formats.repository.download_events import DownloadedRelease
     from hexhub.http.response_cache.cache import Grant
     from hexhub.http.response_cache.terms import CacheTerms
     from hexhub.http.routes import Route
@@ -55,6 +56,10 @@ class Call:
     """Set after a permission check whose result may be cached for this credential."""
     ignores_credential: bool = False
     """Whether the response is the same for every `Authorization` header, valid or not."""
+    sender: Actor = NOBODY
+    """The owner of a download's credential, even if the route ignores it. It authorizes nothing."""
+    download: DownloadedRelease | None = None
+    """The release that cache hits of this response add to the download history."""
     rate_limited: bool = False
     """Whether the route counts against rate limits."""
     _ip: str | None = None

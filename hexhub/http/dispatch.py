@@ -210,6 +210,7 @@ class Dispatcher:
                 "http.response.status_code": status,
             }
             tracing.update_span(f"{method} {call.route.pattern or '/'}", attributes)
+        actor = call.sender if call.actor.anonymous else call.actor
         self._request_log.record(
             request_id,
             method,
@@ -217,8 +218,9 @@ class Dispatcher:
             call.request.raw_path,
             status,
             seconds,
-            call.actor.name,
+            actor.name,
             call.ip,
+            actor.key_name,
         )
 
 

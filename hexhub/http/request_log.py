@@ -19,12 +19,17 @@ INFO = 20
 PATH_MAX = 512
 
 Record: TypeAlias = tuple[str, str, float, str | None, str, str, float]
-"""Request ID, `RequestLog.fields`, seconds, actor, IP address, trace field, monotonic end time."""
+"""Request ID, `RequestLog.fields`, seconds, actor, IP address, optional fields, monotonic end time."""
 
 _DOCS_TOKEN = re.compile(r"/(?:~|%7[Ee])[^/]+")
 # Table lookups cost a fraction of formatting a number.
 _MILLISECONDS = [f"{number / 100:.2f}" for number in range(101)]
 _THREE_DIGITS = [f"{number:03}" for number in range(1000)]
+
+
+def key_field(name: str | None) -> str:
+    """The JSON member that names a request's API key. Empty without a key."""
+    return "" if name is None else f', "key": {quote(name)}'
 
 
 class RequestLog:
@@ -64,21 +69,23 @@ class RequestLog:
         seconds: float,
         actor: str | None,
         ip: str,
+        key: str | None = None,
     ) -> None:
         """Log a request that a handler served."""
         if self.enabled:
             trace_id = tracing.trace_id()
             trace = f', "trace_id": {quote(trace_id)}' if trace_id else ""
             fields = self.fields(method, route, target, status)
-            self.add((request_id, fields, seconds, actor, ip, trace, time.monotonic()))
+            optional = key_field(key) + trace
+            self.add((request_id, fields, seconds, actor, ip, optional, time.monotonic()))
 
     def _add_through_logger(self, record: Record) -> None:
-        request_id, fields, seconds, actor, ip, _, _ = record
+        request_id, fields, seconds, actor, ip, optional, _ = record
         assert self._log is not None
         self._log.info(
             "request",
             request_id=request_id,
-            **json.loads(f"{{{fields}}}"),
+            **json.loads(f"{{{fields}{optional}}}"),
             duration_ms=round(seconds * 1000, 2),
             actor=actor,
             ip=ip,
@@ -94,7 +101,7 @@ def _render(items: list[Record | str]) -> str:
         if isinstance(item, str):
             lines.append(item)
             continue
-        request_id, fields, seconds, actor, ip, trace, ended = item
+        request_id, fields, seconds, actor, ip, optional, ended = item
         ended += offset
         if not 0.0 <= ended - second < 1.0:
             second = ended // 1.0
@@ -104,7 +111,7 @@ def _render(items: list[Record | str]) -> str:
         lines.append(
             f'{{"request_id": {quote(request_id)}, {fields}, "duration_ms": {took}, '
             f'"actor": {"null" if actor is None else quote(actor)}, "ip": {quote(ip)}, '
-            f'"event": "request"{trace}, "level": "info", '
+            f'"event": "request"{optional}, "level": "info", '
             f'"ts": "{date}.{_THREE_DIGITS[micros // 1000]}{_THREE_DIGITS[micros % 1000]}Z"}}\n'
         )
     return "".join(lines)

@@ -6,9 +6,17 @@ from bisect import bisect_left
 
 import msgspec
 
+from hexhub.formats.repository.download_events import (
+    IP_LENGTH_MAX,
+    DownloadedRelease,
+    Downloader,
+    DownloadEvent,
+)
+
 BOUNDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0)
 """Upper bounds of the duration buckets in seconds; the last bucket has none."""
 TIMES = len(BOUNDS) + 2
+DOWNLOADS_MAX = 50_000
 
 
 class Sums(msgspec.Struct):
@@ -27,6 +35,8 @@ class RequestStats:
 
     def __init__(self) -> None:
         self.sums = Sums({}, {})
+        self._downloads: dict[tuple[Downloader, DownloadedRelease], str] = {}
+        self._dropped_downloads = 0
 
     def times(self, route: str, method: str, status: int) -> list[float]:
         """The histogram of one kind of request. Cached responses hold on to the list."""
@@ -46,6 +56,20 @@ class RequestStats:
         """Count a download."""
         hits = self.sums.hits
         hits[what] = hits.get(what, 0) + 1
+
+    def add_download(self, downloader: Downloader, release: DownloadedRelease, ip: str) -> None:
+        """Note a cache hit for the download history."""
+        if len(self._downloads) < DOWNLOADS_MAX:
+            self._downloads[downloader, release] = ip
+        elif (downloader, release) not in self._downloads:
+            self._dropped_downloads += 1
+
+    def take_downloads(self) -> tuple[list[DownloadEvent], int]:
+        """Return and reset the noted downloads, and the number that exceeded the limit."""
+        events = [(*pair, ip[:IP_LENGTH_MAX]) for pair, ip in self._downloads.items()]
+        dropped = self._dropped_downloads
+        self._downloads, self._dropped_downloads = {}, 0
+        return events, dropped
 
     def take_hits(self) -> dict[tuple[str, ...], int]:
         """Return and reset the download counts."""

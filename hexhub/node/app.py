@@ -105,6 +105,7 @@ from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.tasks import pending_revocations
 from hexhub.tasks.clock_skew import ClockSkew
+from hexhub.tasks.download_history import DownloadRecorder
 from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
@@ -294,6 +295,7 @@ async def open_hub(
             if node.clustered
             else None,
             counters=UsageCounters(store),
+            download_history=DownloadRecorder(store, now),
             sender=Sender(
                 node,
                 config.smtp_url.reveal() if config.smtp_url else None,
@@ -475,10 +477,11 @@ async def _first_administrator(config: Config, hub: Hub) -> None:
 
 
 async def _last_flush(hub: Hub) -> None:
-    """Flush usage counters with a timeout: the last node to stop has no quorum."""
-    with suppress(TimeoutError):
+    """Flush the usage buffers with a timeout: the last node to stop has no quorum."""
+    with suppress(TimeoutError, ClusterError):
         async with asyncio.timeout(hub.timings.last_flush_s):
             await hub.counters.flush()
+            await hub.download_history.flush()
 
 
 async def _caught_up(node: Node) -> None:
@@ -504,6 +507,7 @@ def public_site(
     """Build the public HTTP server. `use_cache` enables the response cache."""
     routes = router(config.docs_host)
     if use_cache:
+        hub.download_history.sources.append(metrics.tallies.take_downloads)
         lookup = CacheLookup(
             ResponseCache(hub.topics.counters),
             CurrentAddressFilter(hub.limits, hub.topics.counters),

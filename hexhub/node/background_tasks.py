@@ -26,6 +26,7 @@ from hexhub.task_runner import Task
 from hexhub.tasks import (
     audit_chain,
     cache_cleanup,
+    download_history_cleanup,
     download_totals,
     expired_rows,
     expiring_keys,
@@ -53,6 +54,10 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield Task("cache_warmup", partial(_warm_caches, hub), None)
     yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
     yield hub.counters.task()
+    yield hub.download_history.task()
+    yield download_history_cleanup.task(
+        store, now, lambda: hub.access_settings.download_history_days
+    )
     yield download_totals.task(store, now)
     yield audit_chain.task(store)
     yield from table_integrity.tasks(hub.node, hub.reopen)

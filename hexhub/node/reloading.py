@@ -45,6 +45,7 @@ def access_settings_of(config: Config) -> AccessSettings:
         metrics=config.metrics,
         package_size=config.package_size,
         secret_scan=config.secret_scan,
+        download_history_days=config.download_history_days,
     )
 
 
@@ -120,6 +121,7 @@ def apply(config: Config, hub: Hub) -> None:
     """Apply the reloadable settings to a running hub."""
     hub.branding.update_from(branding.read(config))
     hub.config_file.reconfigure(config.apply, prune=config.apply_prune)
+    hub.download_history.forget_written()
     hub.limits.adjust(config.rate_limits, config.behind_proxy)
     hub.sender.configure(config.smtp_url.reveal() if config.smtp_url else None, config.smtp_from)
     if hub.backups is not None:

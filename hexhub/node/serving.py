@@ -323,6 +323,7 @@ def create_readers(frontend: Frontend, hub: Hub, server: HttpServer) -> Readers 
             server=server,
             tallies=frontend.metrics.tallies,
             hits=partial(hit_counts.count, hub),
+            downloads=hub.download_history.add,
             lease_s=lambda: hub.store.lease_seconds,
             log_level=lambda: frontend.config.log_level,
             begin=_reader_settings(frontend.config),

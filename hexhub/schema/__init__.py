@@ -33,6 +33,7 @@ from hexhub.schema.credentials import (
     SessionUse,
     Token,
 )
+from hexhub.schema.download_history import DownloadGap, DownloadRecord
 from hexhub.schema.downloads import Downloads, DownloadTotal
 from hexhub.schema.hub_config import AppliedFile, AppliedPart, ApplyStep, SetUpChange, SetUpPart
 from hexhub.schema.jobs import Author, CredentialReference, Job, OperationLock, PendingOperation
@@ -129,6 +130,8 @@ __all__ = [
     "DayFindings",
     "Delivery",
     "DeviceCode",
+    "DownloadGap",
+    "DownloadRecord",
     "DownloadTotal",
     "Downloads",
     "Email",

@@ -27,7 +27,7 @@ from hexhub.formats.configuration.rate_limits import READ
 from hexhub.formats.git import git_protocol
 from hexhub.formats.git.git_protocol import FetchRequest
 from hexhub.formats.packages.version import sort_key
-from hexhub.http import auth, bodies, responses
+from hexhub.http import auth, bodies, download_history, responses
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
@@ -152,6 +152,8 @@ async def _record_fetch(call: Call, releases: Sequence[Release]) -> None:
     """
     hub, today = call.hub, call.now.date().isoformat()
     hub.counters.download(packages.latest(releases) or releases[0], call.now)
+    versions = [release.version for release in releases]
+    download_history.record(call, releases[0].repository, releases[0].package, versions)
 
     def mark(view: View, release: Release) -> None:
         key = release.repository, release.package, release.version

@@ -12,7 +12,7 @@ from hexhub.derived import invalidation
 from hexhub.derived.change_counters import UPSTREAM_LISTS, Stamp
 from hexhub.errors import NotFound, NotLicensed, RefusedByRule
 from hexhub.formats.repository import resource_path
-from hexhub.http import blobs, responses
+from hexhub.http import blobs, download_history, responses
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache import hit_counts
@@ -105,7 +105,7 @@ async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamRe
     # With rules, downstream caches must revalidate so that a new rule takes effect.
     age = REVALIDATE if mirror.rules.rules else FOR_A_WEEK
     with report_refusals(call):
-        return await _serve(
+        response = await _serve(
             call,
             mirror,
             lambda: mirror.tarball(wanted.name, wanted.version),
@@ -113,6 +113,10 @@ async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamRe
             age,
             _stamp(call, mirror, wanted.name, path, *mirror.verdicts.dependencies(wanted.name)),
         )
+    download_history.record_tarball(
+        call, response, mirror.upstream.name, wanted.name, wanted.version, mirrored=True
+    )
+    return response
 
 
 async def docs_archive(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:

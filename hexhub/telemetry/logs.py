@@ -107,7 +107,8 @@ def short_request(logger: Any, method: str, event: EventDict) -> EventDict:
     if event.get("event") != "request" or "duration_ms" not in event:
         return event
     words = [event["method"], event["path"], event["status"], f"{event['duration_ms']:.0f} ms"]
-    line = " ".join(str(word) for word in (*words, event.get("actor") or ""))
+    key = f"(key {event['key']})" if "key" in event else ""
+    line = " ".join(str(word) for word in (*words, event.get("actor") or "", key))
     # The path is untrusted: escape terminal control characters.
     line = "".join(each if each.isprintable() else repr(each)[1:-1] for each in line.rstrip())
     return {"event": line, "level": event["level"], "ts": str(event["ts"])[11:19]}

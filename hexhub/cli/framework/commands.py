@@ -27,6 +27,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "compact": ("maintenance.compact",),
     "config": ("server.config", "server.config_init"),
     "doctor": ("doctor",),
+    "downloads": ("security.download_history",),
     "export": ("automation.hub_config",),
     "gen-config": ("server.gen_config", "server.service"),
     "health": ("diagnostics.health",),
@@ -132,6 +133,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "job": "List, follow and stop long-running jobs.",
         "secret": "Rotate the root secret and repair encrypted values.",
         "audit": "Export and verify the audit log.",
+        "downloads": "List which credentials downloaded which releases.",
         "notice": "Manage the notice that Hex clients display.",
     },
     "Automation": {

@@ -28,6 +28,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "cluster recover": ("--discard-others hub2 hub3",),
     "completion": ("bash >> ~/.bashrc",),
     "doctor client": ("> doctor.sh",),
+    "downloads": ("--package jason --version 1.4.0", "--org acme --key ci --csv"),
     "export": ("> hub.yaml",),
     "gen-config caddy": ("--node hub1 --node hub2 --node hub3 > Caddyfile",),
     "gen-config haproxy": ("--node hub1 --node hub2 --node hub3 > haproxy.cfg",),

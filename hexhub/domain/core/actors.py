@@ -81,6 +81,12 @@ class Actor:
         return self.key.lookup if self.key else self.token.key if self.token else None
 
     @property
+    def key_name(self) -> str | None:
+        """The name of the key that was sent, or that was exchanged for the token."""
+        key = self.key or self.exchanged_key
+        return key.name if key else None
+
+    @property
     def anonymous(self) -> bool:
         """Whether the actor is neither a user nor an organization."""
         return self.user is None and self.organization is None

@@ -141,6 +141,8 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
     "logs and statistics": (
         s.AuditRecord,
         s.Delivery,
+        s.DownloadGap,
+        s.DownloadRecord,
         s.DownloadTotal,
         s.Downloads,
         s.Mail,

@@ -11,12 +11,14 @@ from dataclasses import dataclass
 
 from hexhub.derived import shared_memory
 from hexhub.derived.change_counters import ChangeCounters
+from hexhub.formats.repository.download_events import DownloadEvent
 from hexhub.http.readers import messages
 from hexhub.http.readers.messages import (
     CacheUpdate,
     CountsRequest,
     Handover,
     ReaderCounts,
+    ReaderDownloads,
     ReaderSettings,
     Ready,
     ReturnedConnection,
@@ -37,7 +39,7 @@ class ReaderContext:
     """The main process's resources that readers use.
 
     `lease_s` returns how much longer authenticated reads may be served. `hits` receives download
-    counts. `log_level` returns the current level.
+    counts, and `downloads` the download history. `log_level` returns the current level.
     """
 
     listener: socket.socket
@@ -46,6 +48,7 @@ class ReaderContext:
     server: HttpServer
     tallies: RequestStats
     hits: Callable[[Mapping[tuple[str, ...], int]], None]
+    downloads: Callable[[list[DownloadEvent], int], None]
     lease_s: Callable[[], float]
     log_level: Callable[[], str]
     begin: ReaderSettings
@@ -166,6 +169,8 @@ class ReaderProcess:
                 self.answered, self.connections = message.answered, message.connections
                 if (pending := self.answers.pop(message.number, None)) is not None:
                     pending.set()
+            case ReaderDownloads(events, dropped):
+                self._about.downloads(events, dropped)
             case Ready():
                 self.ready.set()
         for fd in fds:

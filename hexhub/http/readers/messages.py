@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 
 import msgspec
 
+from hexhub.formats.repository.download_events import DownloadEvent
 from hexhub.http.response_cache import socket_io
 from hexhub.http.response_cache.address_rules import AddressRules
 from hexhub.http.response_cache.cache import CachedResponse, Grant
@@ -19,6 +20,8 @@ BODY_MAX: Final = 64 * 1024
 """Larger bodies are passed as a shared memory descriptor."""
 READ_MAX: Final = 64 * 1024
 """Maximum bytes per read from a client."""
+DOWNLOADS_MAX: Final = 64
+"""Downloads per message. They fit even with the longest names."""
 
 
 class ReaderSettings(msgspec.Struct, tag=True, frozen=True):
@@ -86,6 +89,13 @@ class ReaderCounts(msgspec.Struct, tag="Told", frozen=True):
     number: int = 0
 
 
+class ReaderDownloads(msgspec.Struct, tag=True, frozen=True):
+    """From a reader: cache hits for the download history, and the number that it dropped."""
+
+    events: list[DownloadEvent]
+    dropped: int
+
+
 class Ready(msgspec.Struct, tag=True, frozen=True):
     """From a reader: it accepts connections."""
 
@@ -93,7 +103,7 @@ class Ready(msgspec.Struct, tag=True, frozen=True):
 ToReader: TypeAlias = (
     ReaderSettings | Rules | CacheUpdate | ReturnedConnection | CountsRequest | Drain
 )
-FromReader: TypeAlias = Handover | ReaderCounts | Ready
+FromReader: TypeAlias = Handover | ReaderCounts | ReaderDownloads | Ready
 
 _encoder = msgspec.msgpack.Encoder()
 to_reader: Final[msgspec.msgpack.Decoder[ToReader]] = msgspec.msgpack.Decoder(ToReader)

@@ -30,6 +30,7 @@ from hexhub.http.readers.messages import (
     Drain,
     Handover,
     ReaderCounts,
+    ReaderDownloads,
     ReaderSettings,
     Ready,
     ReturnedConnection,
@@ -184,11 +185,20 @@ class Reader:
         os._exit(0)
 
     def _report_counts(self, number: int = 0) -> None:
+        # While the main process is stalled, downloads stay in their buffer, which is bounded.
+        if number or not self._outbox:
+            self._report_downloads()
         sums = self._tallies.take()
         if sums is None and not number and not self.draining:
             return
         counts = ReaderCounts(sums or Sums(), self.cache_lookup.hits, len(self._clients), number)
         self._send(messages.encode(counts))
+
+    def _report_downloads(self) -> None:
+        events, dropped = self._tallies.take_downloads()
+        for start in range(0, len(events), messages.DOWNLOADS_MAX):
+            batch = events[start : start + messages.DOWNLOADS_MAX]
+            self._send(messages.encode(ReaderDownloads(batch, 0 if start else dropped)))
 
     def _send(self, data: bytes, client: Client | None = None) -> None:
         """Queue a message. An attached connection is closed in this process once it is sent."""

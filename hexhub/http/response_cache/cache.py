@@ -15,12 +15,16 @@ from collections import OrderedDict
 import msgspec
 
 from hexhub.derived.change_counters import ChangeCounters, Stamp
+from hexhub.formats.repository.download_events import DownloadedRelease, Downloader
 from hexhub.http.response_cache.socket_io import Body as Body
 
 BYTES_MAX = 64 * 1024 * 1024
 OVERHEAD = 2048
 """Approximate memory of a cached response besides its body and key."""
 GRANTS_MAX = 20_000
+IDENTITY_SCOPE = "identity"
+"""The scope of a public download with a credential. Its grant only names the sender for the download
+history, so an invalid credential gets one too, and it needs no lease."""
 
 
 class Grant(msgspec.Struct, frozen=True, array_like=True):
@@ -31,6 +35,9 @@ class Grant(msgspec.Struct, frozen=True, array_like=True):
     until: float
     actor: str | None
     credential: bytes = b""
+    downloader: Downloader | None = None
+    log_fields: str = ""
+    """The result of `request_log.key_field`."""
 
 
 class CachedResponse(msgspec.Struct, frozen=True, array_like=True):
@@ -66,6 +73,8 @@ class CachedResponse(msgspec.Struct, frozen=True, array_like=True):
     """A slot with a time. If it is after `validated_at`, both that and `until` move forward."""
     deadline: float = math.inf
     """Like `until`, but never renewed."""
+    download: DownloadedRelease | None = None
+    """The release that each hit adds to the download history."""
 
 
 DATE, AGE = b"\r\nDate: \0", b"\r\nAge: \0"

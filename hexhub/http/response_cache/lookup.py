@@ -20,6 +20,7 @@ from hexhub.http.response_cache import request_matcher
 from hexhub.http.response_cache.cache import (
     AGE,
     DATE,
+    IDENTITY_SCOPE,
     CacheEntry,
     Grant,
     ResponseCache,
@@ -132,7 +133,9 @@ class CacheLookup:
         grant = None
         if response.scope:
             grant = self.cache.grants.get((profile.credential, response.scope))
-            if grant is None or grant.until <= now or not self._lease_valid():
+            if grant is None or grant.until <= now:
+                return None
+            if response.scope != IDENTITY_SCOPE and not self._lease_valid():
                 return None
             for place, number in grant.stamp:
                 if counters[place] != number:
@@ -179,9 +182,14 @@ class CacheLookup:
         times[-1] += seconds
         if response.counted:
             self._count(response.counted)
+        if grant is None:
+            actor, key = response.actor, ""
+        else:
+            actor, key = grant.actor, grant.log_fields
+            if response.download and grant.downloader:
+                self._tallies.add_download(grant.downloader, response.download, ip)
         if entry.log_fields and self.log is not None:
-            actor = response.actor if grant is None else grant.actor
-            self.log.add((request_id.decode(), entry.log_fields, seconds, actor, ip, "", ended))
+            self.log.add((request_id.decode(), entry.log_fields, seconds, actor, ip, key, ended))
 
     def is_traced(self, traceparent: bytes) -> bool:
         """Whether the request needs a span, which only its handler can record."""

@@ -41,7 +41,14 @@ from hexhub.sites.web.sign_in import (
     sso_accounts,
     sso_logout,
 )
-from hexhub.sites.web.user import api_keys, dashboard, email_addresses, notifications, security
+from hexhub.sites.web.user import (
+    api_keys,
+    dashboard,
+    download_history,
+    email_addresses,
+    notifications,
+    security,
+)
 
 __all__ = ["authenticate_session", "routes"]
 
@@ -69,6 +76,7 @@ PAGES = (
     notifications,
     email_addresses,
     api_keys,
+    download_history,
     security,
     device,
     authorize,

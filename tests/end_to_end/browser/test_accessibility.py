@@ -55,6 +55,7 @@ MEMBER = (
     "/dashboard/sessions",
     "/dashboard/keys",
     "/dashboard/audit",
+    "/dashboard/downloads",
     "/dashboard/mails",
     "/dashboard/delete",
     "/oauth/device",
@@ -99,6 +100,7 @@ ADMINISTRATOR = (
     "/admin/notice",
     "/admin/mails",
     "/admin/audit",
+    "/admin/downloads",
 )
 EVERY_RULE = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
 RULES_OF_LOOK = {"type": "rule", "values": ["color-contrast", "target-size"]}

@@ -54,6 +54,7 @@ LIVE: dict[str, Seen] = {
     "metrics": ("loopback", lambda hub: hub.access_settings.metrics, "loopback"),
     "dependency_check": ("off", lambda hub: hub.dependency_check, "off"),
     "package_size": ("20000000", lambda hub: hub.package_size, 20_000_000),
+    "download_history_days": ("7", lambda hub: hub.access_settings.download_history_days, 7),
     "secret_scan": ("block", lambda hub: hub.access_settings.secret_scan, "block"),
     "smtp_url": (
         "smtp://mail:25",

@@ -9,6 +9,7 @@ READ = (
     "GET /clients",
     "GET /backups",
     "GET /cluster",
+    "GET /downloads",
     "GET /cluster/clocks",
     "GET /cluster/safety",
     "GET /grants/review",

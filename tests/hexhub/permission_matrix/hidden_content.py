@@ -81,6 +81,8 @@ async def _plant_package(world, repository, name, mark):
     dependent = package(f"{mark}name", description="quokka", requirements=needs)
     await _succeed(world.boss("POST", f"{api}/publish", data=dependent))
     await _succeed(world.boss("PUT", f"{api}/packages/{mark}name/owners/boss", {}))
+    await world.boss("GET", f"/repos/{repository}/tarballs/{mark}name-1.0.0.tar")
+    await world.hub.hub.download_history.flush()
     full_name = f"{repository}/{name}".removeprefix("hexpm/")
     advisory = {
         "id": f"ACME-{name}",

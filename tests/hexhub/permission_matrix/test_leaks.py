@@ -83,6 +83,7 @@ URLS = {
         "/search.json?q=zzmembernam",
         "/search.json?q=zzhostednam",
     ],
+    "/dashboard/downloads": ["/dashboard/downloads", "/dashboard/downloads?export=csv"],
     "/setup": ["/setup", "/setup?repository=acme"],
     "/orgs/{name}": [
         f"/orgs/acme?show={tab}" for tab in ("packages", "members", "keys", "policies", "audit")

@@ -11,7 +11,7 @@ from hexhub.domain.publishing.admission import PACKAGE_WINDOW
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import NotFound
 from hexhub.formats.repository import resource_path
-from hexhub.http import blobs
+from hexhub.http import blobs, download_history
 from hexhub.http.call import Call
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
@@ -104,6 +104,9 @@ async def tarball(call: Call, file: str) -> StreamResponse:
     )
     if call.request.method == "GET" and response.status in (200, 302, 304):
         hub.counters.download(release, call.now)
+    download_history.record_tarball(
+        call, response, release.repository, release.package, release.version
+    )
     return response
 
 

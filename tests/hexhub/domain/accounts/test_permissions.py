@@ -21,6 +21,7 @@ ELSEWHERE = {
     "domain/accounts/job_publishers.py": "reduces them when a publisher is deleted",
     "domain/auth/principals.py": "limits a job to those it was issued",
     "domain/lifecycle/access_review.py": "reports them",
+    "domain/catalog/download_history_search.py": "refuses every key and token",
     "domain/auth/keys.py": "changes them",
     "domain/accounts/organization_keys.py": "notes what older keys lack",
     "domain/accounts/scopes.py": "makes a token's from a key's",

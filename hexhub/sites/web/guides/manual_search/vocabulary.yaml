@@ -281,6 +281,7 @@ topics:
     history, activity, compliance, auditor, SOC 2, ISO 27001, SIEM, Splunk, export, CSV,
     tamper evident, hash chain, log retention, forward logs, track changes, security events, SOC2,
     HIPAA, audit
+  download-history: who downloaded, who fetched, downloads by key, downloads by user, forensics
   cli: command line, commands, flags, exit codes, man page
   clients: >-
     configure mix, point mix at the hub, add repository, mix hex.repo add,
@@ -468,7 +469,7 @@ topics:
     OpenShift, IRSA, persistent volume, storage class, kubelet, CrashLoopBackOff, helm install
   operations/leaked-credentials: >-
     leaked API key, compromised account, committed key, incident response, revoke, attacker,
-    key in Git, key in a public repository, key in logs, stolen laptop
+    key in Git, key in a public repository, key in logs, stolen laptop, malicious release
   operations/load-balancers: >-
     HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway, 504 gateway timeout,
     could not resolve address, host not found in upstream

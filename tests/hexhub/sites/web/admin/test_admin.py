@@ -42,6 +42,7 @@ PAGES = (
     "/admin/notice",
     "/admin/mails",
     "/admin/audit",
+    "/admin/downloads",
 )
 CHANGES = (
     "/admin/users/new",

@@ -51,6 +51,7 @@ PAGES = [
     "/dashboard/sessions",
     "/dashboard/keys",
     "/dashboard/audit",
+    "/dashboard/downloads",
     "/dashboard/security",
     "/dashboard/delete",
     "/oauth/device",

@@ -1,0 +1,209 @@
+"""The single query of the download history, with its visibility rules.
+
+A query reads only index ranges whose rows the caller may see. Neither a cursor nor a short page
+therefore reveals anything about other rows.
+"""
+
+from __future__ import annotations
+
+import heapq
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import groupby
+
+from cluster import View
+from hexhub.domain.accounts.viewers import Viewer
+from hexhub.domain.catalog import download_history
+from hexhub.errors import BadRequest, NotFound
+from hexhub.formats.repository.download_events import HistoryEntry
+from hexhub.schema import DownloadGap, DownloadRecord, FormerUser, Membership, Organization, User
+from hexhub.schema.download_history import VERSION_PREFIX_LENGTH, short_digest
+
+PAGE_SIZE = 100
+PAGE_SIZE_MAX = 1000
+SCANNED_MAX = 3000
+"""The number of rows that one page examines. Its cursor continues the search."""
+_CURSOR = re.compile(r"(\w{1,255})/([-+.\w]{1,32})/([0-9a-f]{16})", re.ASCII)
+
+PERMANENT_LIMITS = (
+    "Anonymous downloads, invalid credentials, and copies from a client's or proxy's cache are "
+    "not recorded. Neither are docs, file previews, diffs and exports.",
+    "Downloads from members that ran a release before 0.6.0, or had the history turned off, are "
+    "missing.",
+    "Nodes buffer downloads for a few seconds, or until they have a quorum. A crash, or a stop "
+    "without a quorum, loses the buffer.",
+    "The IP address is recorded once a day. The request log has the others.",
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Filter:
+    """The conditions of a query. An empty value matches every row."""
+
+    package: str = ""
+    """`REPOSITORY/NAME`, or `NAME` for every repository."""
+    version: str = ""
+    user: str = ""
+    org: str = ""
+    key: str = ""
+
+    @property
+    def owner(self) -> str:
+        """The owner of the credentials, as stored."""
+        if self.user:
+            return f"user:{self.user.lower()}"
+        return f"org:{self.org.lower()}" if self.org else ""
+
+    def matches(self, row: DownloadRecord) -> bool:
+        """Whether a row meets every condition."""
+        return (
+            self.key in ("", row.name)
+            and self.owner in ("", row.owner)
+            and self.version in ("", row.version)
+            and self.package in ("", row.package, f"{row.repository}/{row.package}")
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """A page of results. Even an empty page is the last only if `next` is None."""
+
+    entries: list[HistoryEntry]
+    next: str | None
+    dropped: int
+    limits: list[str]
+    """Sentences that state which downloads the result cannot include."""
+
+
+def search(
+    view: View,
+    viewer: Viewer,
+    wanted: Filter,
+    *,
+    days: int,
+    after: str = "",
+    size: int = PAGE_SIZE,
+    hub_wide: bool = False,
+) -> Page:
+    """Return the visible downloads, ordered by release. Raises BadRequest, NotFound.
+
+    `days` is the configured retention period. A hub administrator sees every row only with
+    `hub_wide`, because that role gives no access outside the administration pages.
+    """
+    if wanted.user and wanted.org:
+        raise BadRequest("Filter by a user or by an organization, not both.")
+    accounts = _visible_accounts(view, viewer, hub_wide=hub_wide)
+    if accounts is None:
+        _require_known_owner(view, wanted)
+    entries: list[HistoryEntry] = []
+    position, cursor = _parse_cursor(after), None
+    for scanned, row in enumerate(_scan(view, accounts, wanted, position)):
+        if len(entries) == size or scanned == SCANNED_MAX:
+            cursor = "/".join(position)
+            break
+        position = _position(row)
+        if wanted.matches(row):
+            entries.append(_entry(row))
+    gaps = list(view.scan(DownloadGap))
+    limits = list(_describe_limits(view, days, gaps, sees_all=accounts is None))
+    return Page(entries, cursor, sum(gap.dropped for gap in gaps), limits)
+
+
+def _visible_accounts(view: View, viewer: Viewer, *, hub_wide: bool) -> list[str] | None:
+    """Return the accounts whose rows the caller may see, or None for all.
+
+    A key or token sees nothing by itself. The admin API authorizes it, and is unrestricted.
+    """
+    if viewer.is_unrestricted:
+        return None
+    actor = viewer.actor
+    # The user is read again, because an export may outlast a role.
+    user = view.get(User, actor.user.username) if actor.user else None
+    if user is None or user.disabled or actor.credential is not None:
+        return []
+    if user.admin and hub_wide:
+        return None
+    memberships = view.find(Membership, "user", user.username)
+    administered = (f"org:{each.organization}" for each in memberships if each.role == "admin")
+    return [f"user:{user.username}", *administered]
+
+
+def _require_known_owner(view: View, wanted: Filter) -> None:
+    """A misspelled name must not look like an account without downloads."""
+    name = wanted.owner.partition(":")[2]
+    account = view.get(User, name) if wanted.user else view.get(Organization, name)
+    if name and account is None and view.get(FormerUser, name) is None:
+        kind = "user" if wanted.user else "organization"
+        raise NotFound(f"No {kind} has this name. Check the spelling.")
+
+
+def _parse_cursor(text: str) -> tuple[str, ...]:
+    match = _CURSOR.fullmatch(text)
+    if text and match is None:
+        raise BadRequest("after must be the `next` value of the previous page.")
+    return match.groups() if match else ()
+
+
+def _scan(
+    view: View, accounts: list[str] | None, wanted: Filter, after: tuple[str, ...]
+) -> Iterator[DownloadRecord]:
+    """Read the narrowest ranges that contain all matches, and only visible rows."""
+    prefix = [wanted.package.rpartition("/")[2]] if wanted.package else []
+    if prefix and wanted.version:
+        prefix.append(wanted.version[:VERSION_PREFIX_LENGTH])
+
+    def find(index: str, value: str) -> Iterator[DownloadRecord]:
+        start = (value, *after) if after else None
+        return view.find(DownloadRecord, index, value, *prefix, after=start)
+
+    if wanted.owner and (accounts is None or wanted.owner in accounts):
+        if wanted.key:
+            return find("name", short_digest(wanted.owner, wanted.key))
+        return find("account", wanted.owner)
+    if accounts is None:
+        return view.scan(DownloadRecord, *prefix, after=after or None)
+    merged = heapq.merge(*(find("account", account) for account in accounts), key=_position)
+    return (row for row, _ in groupby(merged))
+
+
+def _position(row: DownloadRecord) -> tuple[str, ...]:
+    return row.package, row.version_prefix, row.id
+
+
+def _entry(row: DownloadRecord) -> HistoryEntry:
+    return HistoryEntry(
+        repository=row.repository,
+        package=row.package,
+        version=row.version,
+        source="mirrored" if row.mirrored else "hosted",
+        owner=row.owner,
+        credential_type=row.kind,
+        credential_name=row.name,
+        credential_id=row.credential,
+        first_day=row.first_day,
+        last_day=row.last_day,
+        last_ip=row.ip,
+    )
+
+
+def _describe_limits(
+    view: View, days: int, gaps: list[DownloadGap], *, sees_all: bool
+) -> Iterator[str]:
+    if not download_history.is_writable(view):
+        yield "No download is listed until every cluster member runs HexHub 0.6.0 or later."
+    if gaps:
+        yield (
+            f"Records dropped from {gaps[0].day} to {gaps[-1].day}, because a buffer or the "
+            f"history was full: {sum(gap.dropped for gap in gaps):,}."
+        )
+    if days:
+        yield f"A record expires {days} day{'s' if days > 1 else ''} after its last download."
+    else:
+        yield "The download history is turned off (HEXHUB_DOWNLOAD_HISTORY_DAYS=0)."
+    if not sees_all:
+        yield (
+            "You see only your own downloads and, for organizations that you administer, "
+            "downloads of their packages or with their keys."
+        )
+    yield from PERMANENT_LIMITS

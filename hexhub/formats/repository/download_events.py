@@ -1,0 +1,51 @@
+"""The credential and the release of a download, in the form that reader processes also use."""
+
+from __future__ import annotations
+
+from typing import NamedTuple, TypeAlias
+
+IP_LENGTH_MAX = 64
+"""A forwarded IPv6 address can have a zone of any length."""
+
+
+class Downloader(NamedTuple):
+    """The long-lived source of a request's credential."""
+
+    owner: str
+    """`user:NAME` or `org:NAME`. Empty for a CI job that cannot be attributed to one account."""
+    kind: str
+    """`key`, `oauth`, `publisher` or `password`."""
+    credential: str
+    """An ID that distinguishes credentials of the same name."""
+    name: str
+
+
+class DownloadedRelease(NamedTuple):
+    """A hosted or mirrored release."""
+
+    repository: str
+    package: str
+    version: str
+    mirrored: bool
+    organization: str
+    """The organization that governed the package at the time, if any."""
+
+
+DownloadEvent: TypeAlias = tuple[Downloader, DownloadedRelease, str]
+"""The last item is the client's IP address."""
+
+
+class HistoryEntry(NamedTuple):
+    """A result of a history query. The field names are the JSON keys and the CSV columns."""
+
+    repository: str
+    package: str
+    version: str
+    source: str
+    owner: str
+    credential_type: str
+    credential_name: str
+    credential_id: str
+    first_day: str
+    last_day: str
+    last_ip: str

@@ -1,0 +1,74 @@
+"""Every member lists the downloads of all others: cache hits, readers and a replica included."""
+
+import json
+from contextlib import ExitStack
+
+from tests.end_to_end.test_read_replicas import Cluster, package
+from tests.support.polling import until
+
+PATHS = [
+    *(f"/repos/acme/tarballs/{name}-1.0.0.tar" for name in ("inner", "outer")),
+    *(f"/tarballs/{name}-1.0.0.tar" for name in ("acorn", "oak")),
+]
+KEYS_PER_NODE = 8
+
+
+def listed(node):
+    rows = node.operator("GET", "/downloads")["downloads"]
+    return sorted((row["credential_name"], row["package"]) for row in rows)
+
+
+def download_all(node, key):
+    """A key's second file of each repository is a cache hit, in whichever process accepts it."""
+    for path in PATHS:
+        assert node.request("GET", path, key=key).status == 200
+
+
+def logged_keys(node):
+    lines = node.log_text().rpartition("\n")[0].splitlines()
+    return sorted(
+        json.loads(line).get("key", "") for line in lines if '-1.0.0.tar", "status"' in line
+    )
+
+
+def test_every_member_lists_every_download(tmp_path):
+    with ExitStack() as stack:
+        cluster = Cluster(stack, tmp_path, 3, {"WORKERS": "2", "LOG_FORMAT": "json"})
+        cluster.publish(cluster.voter, "outer")
+        for name in ("acorn", "oak"):
+            cluster.voter.must_publish(package(name), cluster.key)
+        nodes = [*cluster.voters, cluster.start_replica()]
+        names = []
+
+        def create_key(node, name):
+            names.append(name)
+            return node.create_key("mara", "repositories", name=name)
+
+        def wait_until_listed():
+            packages = ("acorn", "inner", "oak", "outer")
+            expected = sorted((name, each) for name in names for each in packages)
+            until(lambda: all(listed(node) == expected for node in nodes), "all list the downloads")
+
+        for node in nodes:
+            for number in range(KEYS_PER_NODE):
+                download_all(node, create_key(node, f"{node.name}-{number}"))
+        wait_until_listed()
+        expected = sorted(names * len(PATHS))
+        until(
+            lambda: sorted(key for node in nodes for key in logged_keys(node)) == expected,
+            "each request's log line names its key",
+        )
+
+        survivor, *others = cluster.voters
+        key = create_key(survivor, "outage")
+        for node in others:
+            node.kill()
+        download_all(survivor, key)
+        for node in others:
+            node.start()
+        until(lambda: all(node.healthy_among(4) for node in cluster.voters), "all members are back")
+        wait_until_listed()
+
+        download_all(nodes[-1], create_key(nodes[-1], "shutdown"))
+        assert nodes.pop().stop() == 0
+        wait_until_listed()
