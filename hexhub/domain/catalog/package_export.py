@@ -48,6 +48,21 @@ def start(
     return f"{row.moment}_{row.n}"
 
 
+def require_recorded(view: View, id: str) -> None:
+    """Raise Invalid unless this hub's history includes an export, by any user.
+
+    Only then does an absent release prove a removal. A restored or recreated hub can have the same
+    signing key, and the export may contain the last copy of the releases that it lost.
+    """
+    moment, _, number = id[:ID_LENGTH_MAX].partition("_")
+    if not any((row.action, row.n) == (ACTION, number) for row in view.scan(AuditRecord, moment)):
+        text = (
+            "the directory was exported from another hub, or after the backup that this hub was "
+            "restored from. Choose a new directory. `hexhub import static` recovers lost releases"
+        )
+        raise Invalid({"previous": text})
+
+
 def find(view: View, origin: audit.Origin, id: str, repository: str, now: datetime) -> Export:
     """Return the caller's export of a repository. Raises Invalid."""
     moment, _, number = id[:ID_LENGTH_MAX].partition("_")

@@ -32,20 +32,25 @@ routes = Routes(operator_pipeline)
 
 
 @routes.post("/package-export", allow=WRITE)
-@Spec(returns="{export: str, public_key: str, fingerprints: [str], repositories: {'*': [str]}}")
-async def start(call: Call, *, repository: str | None, include_blocked: bool) -> object:
+@Spec(returns="{export: str, public_key: str, repositories: {'*': [str]}}")
+async def start(
+    call: Call, *, repository: str | None, include_blocked: bool, previous: str | None
+) -> object:
     """Start an export, and list its packages. The ID in `export` is valid for one day.
 
-    `fingerprints` identifies the current signing key, and then the retired ones.
+    `previous` is the ID of the export to update. Returns 422 if the audit log lacks it.
     """
-    store, keys = call.hub.store, call.hub.keys.registry.public_keys
+    store = call.hub.store
+    if previous is not None:
+        await store.barrier()  # another node may have recorded it
+        with store.view() as view:
+            package_export.require_recorded(view, previous)
     id = await store.transact(
         package_export.start, operator_origin(call), repository, include_blocked, call.now
     )
     return {
         "export": id,
-        "public_key": keys[0].pem,
-        "fingerprints": [key.fingerprint for key in keys],
+        "public_key": call.hub.keys.registry.public.pem,
         "repositories": await read_in_thread(store, package_export.package_names, repository),
     }
 

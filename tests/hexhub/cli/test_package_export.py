@@ -335,9 +335,7 @@ async def test_unsafe_directories_are_refused(site, tmp_path):
     (site.acme / "docs").symlink_to(tmp_path)
     assert "no export wrote it" in await site.export(code=5)
     (site.acme / "docs").unlink()
-    with directory.open_directory(
-        site.folder, [site.node.hub.hub.keys.registry.public.fingerprint]
-    ):
+    with directory.open_directory(site.folder):
         assert "another export" in await site.export(code=1)
     (tmp_path / "outside").touch()
     with closing(sqlite3.connect(site.folder / directory.STATE / "files.db")) as record, record:
@@ -365,3 +363,29 @@ async def test_content_requires_the_callers_recent_audit_record(site):
     assert await status(nora) == await status(export="1") == await status(repository="hexpm") == 422
     site.node.hub.clock.advance(86_401)
     assert await status() == 422
+
+
+async def test_a_hub_that_lost_its_data_does_not_empty_the_export(site, tmp_path_factory):
+    await site.export()
+    files = site.files()
+    async with operated(tmp_path_factory.mktemp("recreated")) as node:
+        assert node.hub.hub.keys.registry.public.pem.encode() == files["repos/acme/public_key"]
+        recreated = await Site.create(node, site.folder)
+        for options in ((), ("--repository=acme",)):
+            assert "Choose a new directory" in await recreated.export(*options, code=5)
+    assert site.files() == files
+    await site.export()
+    for previous in ("", "\0", "x" * 2000):
+        response = await site.mara.post(f"{ADMIN}/package-export", {"previous": previous})
+        assert response.status in (400, 422)
+
+
+async def test_an_overtaken_export_changes_nothing(site, monkeypatch):
+    async def overtake():
+        with directory.open_directory(site.folder) as opened:
+            opened.begin("a later export", None)
+
+    change_before(monkeypatch, "locked_releases", overtake)
+    lock = site.lock(mix_lock({"acme/core": "1.0.0"}))
+    assert "another export" in await site.export(lock, code=1)
+    assert site.files() == {}

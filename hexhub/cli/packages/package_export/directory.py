@@ -12,7 +12,7 @@ import os
 import re
 import secrets
 import sqlite3
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,7 +29,7 @@ SETUP = """
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = FULL;
     BEGIN EXCLUSIVE;
-    CREATE TABLE IF NOT EXISTS signing_keys (fingerprint PRIMARY KEY);
+    CREATE TABLE IF NOT EXISTS last_export (id);
     CREATE TABLE IF NOT EXISTS files (
         repository, package, path, checksum, PRIMARY KEY (repository, package, path, checksum)
     ) WITHOUT ROWID;
@@ -47,19 +47,21 @@ class StagedFile:
     checksum: str
 
 
+def read_last_export(root: Path) -> str | None:
+    """Return the ID of the directory's last export, without creating it. Raises Failed."""
+    if not os.path.lexists(root / STATE):
+        return None
+    with open_directory(root) as directory:
+        return directory.last_export()
+
+
 @contextmanager
-def open_directory(root: Path, fingerprints: Sequence[str]) -> Iterator[ExportDirectory]:
-    """Create and lock the directory for the hub with these signing keys. Raises Failed."""
+def open_directory(root: Path) -> Iterator[ExportDirectory]:
+    """Create and lock the directory. Raises Failed."""
     try:
         _create_private(root)
         with closing(sqlite3.connect(root / STATE / "files.db", timeout=0)) as record:
             record.executescript(SETUP)
-            known = {row[0] for row in record.execute("SELECT fingerprint FROM signing_keys")}
-            if not known.issubset(fingerprints):
-                text = f"{root} contains the export of another hub: choose a new directory"
-                raise Failed(text, ExitCode.INVALID)
-            with record:
-                record.execute("INSERT OR IGNORE INTO signing_keys VALUES (?)", fingerprints[:1])
             _delete_staged(root)
             try:
                 yield ExportDirectory(root, record)
@@ -67,7 +69,7 @@ def open_directory(root: Path, fingerprints: Sequence[str]) -> Iterator[ExportDi
                 _delete_staged(root)
     except sqlite3.Error as error:
         if error.sqlite_errorcode == sqlite3.SQLITE_BUSY:
-            raise Failed(f"another export is writing to {root}: wait until it finishes") from None
+            raise _busy(root) from None
         advice = "check the disk, or choose a new directory"
         raise Failed(f"cannot use the record in {root / STATE} ({error}): {advice}") from None
     except OSError as error:
@@ -100,6 +102,19 @@ class ExportDirectory:
     def __init__(self, root: Path, record: sqlite3.Connection) -> None:
         self._root = root
         self._record = record
+
+    def last_export(self) -> str | None:
+        """Return the ID of the last export that began to write here."""
+        row = self._record.execute("SELECT id FROM last_export").fetchone()
+        return str(row[0]) if row else None
+
+    def begin(self, id: str, previous: str | None) -> None:
+        """Record an export. Raises Failed if another one has begun since `previous`."""
+        if self.last_export() != previous:
+            raise _busy(self._root)
+        with self._record:
+            self._record.execute("DELETE FROM last_export")
+            self._record.execute("INSERT INTO last_export VALUES (?)", (id,))
 
     def repositories(self) -> set[str]:
         """Return the repositories that earlier exports wrote."""
@@ -221,6 +236,10 @@ class RegistryDirectory:
         if resource is None or resource.path != path:
             raise Failed(f"invalid registry path {path!a}", ExitCode.CORRUPT)
         return self.repository, resource.name, path
+
+
+def _busy(root: Path) -> Failed:
+    return Failed(f"another export is writing to {root}: wait until it finishes")
 
 
 def _foreign_file(path: Path) -> Failed:

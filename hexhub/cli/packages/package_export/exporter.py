@@ -19,6 +19,7 @@ from hexhub.cli.packages.package_export.directory import (
     RegistryDirectory,
     StagedFile,
     open_directory,
+    read_last_export,
 )
 from hexhub.cli.packages.package_export.report import ExportReport
 from hexhub.cli.packages.package_export.source import (
@@ -45,7 +46,8 @@ def export_packages(
     include_blocked: bool,
 ) -> ExportReport:
     """Export one repository or all. With `locks`, only their releases are added. Raises Failed."""
-    source, report = ExportSource(options, repository, include_blocked), ExportReport()
+    previous = read_last_export(folder)
+    source, report = ExportSource(options, repository, include_blocked, previous), ExportReport()
     locked: dict[str, dict[str, set[LockedRelease]]] = defaultdict(dict)
     for path in dict.fromkeys(locks):
         for each in source.locked_releases(path):
@@ -55,7 +57,8 @@ def export_packages(
                 tarball = Resource("tarballs", each.name, each.version)
                 report.omitted[f"repos/{each.repository}/{tarball.path}"] = UNKNOWN_REPOSITORY
     populated = {name for name, packages in source.repositories.items() if packages}
-    with open_directory(folder, source.fingerprints) as directory:
+    with open_directory(folder) as directory:
+        directory.begin(source.id, previous)
         selected = directory.repositories().union(locked if locks else populated)
         for name in [repository] if repository else sorted(selected):
             registry = directory.registry(name)

@@ -43,8 +43,10 @@ class HostedRelease(msgspec.Struct, frozen=True):
 class ExportSource:
     """One audited export on the hub. Every method raises Failed."""
 
-    def __init__(self, options: Options, repository: str | None, include_blocked: bool) -> None:
-        body = {"repository": repository, "include_blocked": include_blocked}
+    def __init__(
+        self, options: Options, repository: str | None, include_blocked: bool, previous: str | None
+    ) -> None:
+        body = {"repository": repository, "include_blocked": include_blocked, "previous": previous}
         try:
             started = options.request("POST", ROUTE, body=body)
         except Failed as error:
@@ -53,11 +55,10 @@ class ExportSource:
             text = "this node cannot export packages: upgrade the hub to 0.6.0 or later"
             raise Failed(text, ExitCode.NOT_FOUND) from None
         self.public_key: bytes = started["public_key"].encode()
-        self.fingerprints: list[str] = started["fingerprints"]
+        self.id: str = started["export"]
         self.repositories: dict[str, list[str]] = started["repositories"]
         self._options = options
         self._selected = repository
-        self._id: str = started["export"]
         self._key = signing_key.load_public_key(self.public_key)
 
     def locked_releases(self, path: Path) -> list[lockfile.LockedRelease]:
@@ -146,7 +147,7 @@ class ExportSource:
         return files, set(wire.decode_versions(self._verify(files["versions"])).packages)
 
     def _query(self, repository: str, **parameters: str) -> dict[str, str]:
-        return {"export": self._id, "repository": repository, **parameters}
+        return {"export": self.id, "repository": repository, **parameters}
 
     def _verify(self, signed: bytes) -> bytes:
         try:
