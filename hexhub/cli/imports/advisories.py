@@ -11,6 +11,8 @@ from hexhub.errors import Malformed
 from hexhub.formats.advisories import osv
 from hexhub.formats.repository.resource_path import ADVISORIES_FILE
 
+DIFFERENCE_ADVICE = "import its current OSV record on both hubs with `hexhub advisory import`"
+
 
 def import_advisories(
     options: Options, folder: Path, repository: str, report: ImportReport, *, dry_run: bool
@@ -23,9 +25,11 @@ def import_advisories(
         for batch in osv.read_export(path.read_bytes(), problems):
             if not dry_run:
                 body = {"advisories": [record for record, _ in batch]}
-                options.request(
+                result = options.request(
                     "POST", "/import/advisories", query={"repository": repository}, body=body
                 )
+                for id, text in result["differences"].items():
+                    report.differences[f"advisory {id}"] = f"{text}: {DIFFERENCE_ADVICE}"
             report.counts["advisories read"] += len(batch)
     except (Malformed, OSError) as error:
         report.skipped[ADVISORIES_FILE] = str(error)

@@ -8,7 +8,7 @@ from typing import Any
 
 from cluster import Store
 from hexhub.derived import table_scans
-from hexhub.domain.catalog import advisories
+from hexhub.domain.catalog import advisory_import
 from hexhub.domain.publishing import import_history, imports
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -109,15 +109,16 @@ async def repair_dependencies(
 
 
 @routes.post("/import/advisories", allow=WRITE)
-@Spec(returns="{read: int, changed: [str]}", query={"repository": str | None})
+@Spec(
+    returns="{read: int, changed: [str], differences: {'*': str}}", query={"repository": str | None}
+)
 async def import_advisories(call: Call, *, advisories_: list[Any]) -> object:
-    """Apply OSV records to the packages of a repository. Entries of other packages are retained."""
+    """Apply OSV records to the hosted packages of a repository, and to no other package."""
     repository, entries = target_repository(call), await read_advisories(advisories_)
-    partial = {each.id for each in entries}
-    changed = await call.hub.store.transact(
-        advisories.merge, operator_origin(call), repository, entries, partial, call.now
+    changed, differences = await call.hub.store.transact(
+        advisory_import.apply, operator_origin(call), repository, entries, call.now
     )
-    return {"read": len(entries), "changed": changed}
+    return {"read": len(entries), "changed": changed, "differences": differences}
 
 
 @routes.post("/import/owner/remove", allow=WRITE)

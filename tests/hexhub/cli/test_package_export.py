@@ -16,6 +16,7 @@ from hexhub.cli.packages.package_export import directory
 from hexhub.cli.packages.package_export.source import ExportSource
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope, registry as wire
+from hexhub.formats.repository.resource_path import ADVISORIES_FILE
 from hexhub.schema import AuditRecord
 from hexhub.storage.damage import Damaged
 from hexhub.storage.local import LocalBlob
@@ -389,3 +390,27 @@ async def test_an_overtaken_export_changes_nothing(site, monkeypatch):
     lock = site.lock(mix_lock({"acme/core": "1.0.0"}))
     assert "another export" in await site.export(lock, code=1)
     assert site.files() == {}
+
+
+@pytest.mark.parametrize(
+    ("change", "difference"),
+    [
+        ({}, None),
+        ({"database_specific": {"severity": "LOW"}}, "another severity"),
+        ({"withdrawn": "2026-02-01T00:00:00Z"}, "not withdrawn"),
+        ({"withdrawn": "2026-02-01T00:00:00Z", "affected": []}, "not withdrawn"),
+        ({"modified": "2025-01-01T00:00:00Z"}, "does not apply to core"),
+    ],
+)
+async def test_an_import_leaves_the_advisories_of_other_packages_intact(site, change, difference):
+    await site.export()
+    plug = {"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}
+    await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY | {"affected": [plug]}]})
+    record = ADVISORY | {"modified": "2026-02-01T00:00:00Z"} | change
+    (site.acme / ADVISORIES_FILE).write_text(json.dumps([record]))
+    output = await site.node("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+    (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
+    assert (stored["rating"], stored["withdrawn"]) == ("high", False)
+    assert "hexpm/plug" in stored["packages"]
+    assert output.code == (10 if difference else 0)
+    assert (difference or "no differences") in output.out

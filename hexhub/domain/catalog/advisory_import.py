@@ -1,0 +1,69 @@
+"""Applies the advisories of a package export to the hosted packages of one repository.
+
+The records are unsigned and their IDs are global, so they must not affect any other package.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from cluster import Transaction, View
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import Origin
+from hexhub.formats.advisories import osv
+from hexhub.schema import Advisory, Package
+
+
+def apply(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    entries: Sequence[osv.Vulnerability],
+    now: datetime,
+) -> tuple[list[str], dict[str, str]]:
+    """Return the IDs of the changed advisories, and the remaining differences by ID."""
+    restricted = [_restrict(tx, repository, each) for each in entries]
+    applicable = [each for each in restricted if each.affected]
+    partial = {each.id for each in applicable}
+    changed = advisories.merge(tx, origin, repository, applicable, partial, now)
+    differences = {each.id: text for each in entries if (text := _compare(tx, repository, each))}
+    return changed, differences
+
+
+def _restrict(view: View, repository: str, entry: osv.Vulnerability) -> osv.Vulnerability:
+    """Drop the packages that are not hosted, and retain the fields that other packages share."""
+    hosted = tuple(one for one in entry.affected if view.get(Package, repository, one.package))
+    entry = replace(entry, affected=hosted)
+    named = {(repository, one.package) for one in hosted}
+    stored = view.get(Advisory, entry.id)
+    if stored is None or all((one.repository, one.package) in named for one in stored.affected):
+        return entry
+    return replace(
+        entry,
+        summary=stored.summary,
+        aliases=stored.aliases,
+        published_at=stored.published_at,
+        # A later date would make the hub ignore updates from the advisory's own source.
+        modified_at=min(stored.modified_at, entry.modified_at),
+        withdrawn_at=stored.withdrawn_at,
+        vector=stored.cvss_vector,
+        score=stored.cvss_score,
+        rating=stored.cvss_rating,
+        references=tuple((each.type, each.url) for each in stored.references),
+    )
+
+
+def _compare(view: View, repository: str, entry: osv.Vulnerability) -> str | None:
+    stored = view.get(Advisory, entry.id)
+    if stored is None:
+        return "is missing on the hub"
+    covered = {one.package for one in stored.affected if one.repository == repository}
+    if missing := {one.package for one in entry.affected} - covered:
+        return f"does not apply to {', '.join(sorted(missing))} on the hub"
+    if (stored.withdrawn_at is None) != (entry.withdrawn_at is None):
+        return "is withdrawn on the hub" if stored.withdrawn_at else "is not withdrawn on the hub"
+    if stored.cvss_rating != entry.rating:
+        return "has another severity on the hub"
+    return None
