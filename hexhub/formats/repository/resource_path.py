@@ -15,7 +15,7 @@ Kind: TypeAlias = Literal[
 
 NAME_MAX = 255  # characters
 PATH_MAX = 1024
-ADVISORIES_FILE = "advisories.json"
+ADVISORIES_FILE = "hexhub-advisories.json"
 """The OSV records beside an exported static registry. Clients do not request this file."""
 
 # Some old public packages have uppercase names. Publishing is stricter.

@@ -414,3 +414,10 @@ async def test_an_import_leaves_the_advisories_of_other_packages_intact(site, ch
     assert "hexpm/plug" in stored["packages"]
     assert output.code == (10 if difference else 0)
     assert (difference or "no differences") in output.out
+
+
+async def test_an_import_ignores_the_advisory_file_of_another_tool(site):
+    await site.export()
+    (site.acme / "advisories.json").write_text('{"notes": []}')
+    output = await site.node("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+    assert output.code == 0, output
