@@ -421,3 +421,11 @@ async def test_an_import_ignores_the_advisory_file_of_another_tool(site):
     (site.acme / "advisories.json").write_text('{"notes": []}')
     output = await site.node("import", "static", str(site.acme), "--repository=acme", "--user=mara")
     assert output.code == 0, output
+
+
+async def test_an_identical_foreign_file_is_not_listed(site):
+    await site.export()
+    await site.publish()
+    (site.acme / "tarballs/core-3.0.0.tar").write_bytes(package("core", "3.0.0"))
+    assert "core-3.0.0.tar, because no export wrote it" in await site.export(code=5)
+    assert site.releases(complete=False) == ALL

@@ -154,12 +154,12 @@ class RegistryDirectory:
         return bool(self._recorded_checksums(path))
 
     def checksum(self, path: str) -> str | None:
-        """Hash a file, or return None if it is absent. Raises Failed unless it is regular."""
+        """Hash a file, or return None if it is absent. Raises Failed if it is foreign."""
         self._key(path)
         target = self._folder / path
         if not os.path.lexists(target):
             return None
-        if target.is_symlink() or not target.is_file():
+        if target.is_symlink() or not target.is_file() or not self.is_recorded(path):
             raise _foreign_file(target)
         with target.open("rb") as file:
             return hashlib.file_digest(file, "sha256").hexdigest()
