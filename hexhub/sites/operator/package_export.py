@@ -14,11 +14,12 @@ from hexhub.derived.table_scans import read_in_thread
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog import package_export, packages, registry
 from hexhub.errors import NotFound, StateConflict
+from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.formats.repository import envelope
 from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Organization
+from hexhub.schema import PUBLIC, Organization, Package
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import BYTES, Query, Spec
 from hexhub.sites.shared.projects import projects_locks
@@ -70,10 +71,17 @@ async def list_locked(
     names.sort(key=lambda name: name != repository)
     lock = await projects_locks.identify(call.hub, viewers.UNRESTRICTED, data, file or "", names)
 
+    def repository_of(view: View, locked: LockedRelease) -> str:
+        """A rebar.lock entry of a deleted package may belong to the selected repository."""
+        is_unassigned = lock.kind == "rebar.lock" and locked.organization == PUBLIC
+        if repository and is_unassigned and view.get(Package, PUBLIC, locked.name) is None:
+            return repository
+        return locked.organization
+
     def read(view: View) -> object:
         return [
             {
-                "repository": each.organization,
+                "repository": repository_of(view, each),
                 "name": each.name,
                 "version": each.version,
                 "checksum": each.checksum,

@@ -429,3 +429,11 @@ async def test_an_identical_foreign_file_is_not_listed(site):
     (site.acme / "tarballs/core-3.0.0.tar").write_bytes(package("core", "3.0.0"))
     assert "core-3.0.0.tar, because no export wrote it" in await site.export(code=5)
     assert site.releases(complete=False) == ALL
+
+
+async def test_a_deleted_package_of_a_rebar_lock_is_named_with_a_selected_repository(site):
+    assert (await site.mara.delete("/api/repos/acme/packages/web/releases/1.0.0")).status == 204
+    names = ("web", "open", "plug")
+    entries = ",".join(f'{{<<"{name}">>,{{pkg,<<"{name}">>,<<"1.0.0">>}},0}}' for name in names)
+    report = await site.export("--repository=acme", site.lock(f"[{entries}].".encode()), code=10)
+    assert list(report["omitted"]) == ["repos/acme/tarballs/web-1.0.0.tar"]
