@@ -437,3 +437,10 @@ async def test_a_deleted_package_of_a_rebar_lock_is_named_with_a_selected_reposi
     entries = ",".join(f'{{<<"{name}">>,{{pkg,<<"{name}">>,<<"1.0.0">>}},0}}' for name in names)
     report = await site.export("--repository=acme", site.lock(f"[{entries}].".encode()), code=10)
     assert list(report["omitted"]) == ["repos/acme/tarballs/web-1.0.0.tar"]
+
+
+async def test_a_deleted_organization_leaves_no_directory_to_import(site):
+    await site.export()
+    await site.post(f"{ADMIN}/orgs/acme/remove", {"reason": "Team dissolved"})
+    await site.export()
+    assert [path.name for path in site.folder.glob("repos/*")] == ["hexpm"]

@@ -13,7 +13,7 @@ import re
 import secrets
 import sqlite3
 from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -23,6 +23,7 @@ from hexhub.cli.common.failures import Failed
 from hexhub.formats.repository import resource_path
 
 STATE = ".hexhub-export"
+FOLDERS = ("tarballs", "docs", "packages")
 REPOSITORY_NAME = re.compile(r"[a-z0-9_]+")
 SETUP = """
     PRAGMA locking_mode = EXCLUSIVE;
@@ -125,7 +126,7 @@ class ExportDirectory:
         if not REPOSITORY_NAME.fullmatch(repository):
             raise Failed(f"invalid repository name {repository!a}", ExitCode.CORRUPT)
         base = self._root / "repos" / repository
-        for folder in (base.parent, base, base / "tarballs", base / "docs", base / "packages"):
+        for folder in (base.parent, base, *(base / name for name in FOLDERS)):
             if folder.is_symlink():
                 raise _foreign_file(folder)
             if not folder.is_dir():
@@ -223,6 +224,12 @@ class RegistryDirectory:
                 yield path
             with self._record:
                 self._record.execute(f"DELETE FROM files WHERE {ONE_FILE}", self._key(path))
+
+    def remove_empty_folders(self) -> None:
+        """Remove the repository's folders, except those that contain foreign files."""
+        for folder in (*(self._folder / name for name in FOLDERS), self._folder):
+            with suppress(OSError):
+                folder.rmdir()
 
     def _recorded_checksums(self, path: str) -> set[str]:
         rows = self._record.execute(f"SELECT checksum FROM files WHERE {ONE_FILE}", self._key(path))

@@ -65,6 +65,8 @@ def export_packages(
             if name in source.repositories:  # otherwise, the organization was deleted
                 RepositoryExporter(source, registry, locked[name] if locks else None, report).run()
             report.deleted += (f"repos/{name}/{path}" for path in registry.prune())
+            if name not in source.repositories:
+                registry.remove_empty_folders()
     return report
 
 
