@@ -265,6 +265,7 @@ async def test_a_large_object_that_fails_while_streaming_is_omitted(site, monkey
         patch.setattr(LocalBlob, "chunks", chunks)
         omitted = (await site.export(code=10))["omitted"]
     assert problem in omitted["repos/acme/tarballs/large-1.0.0.tar"]
+    assert "storage verify" in omitted["repos/acme/tarballs/large-1.0.0.tar"]
     if problem == "interrupted":  # the hub logs every aborted response
         assert "corrupt object" in site.node.hub.faults.pop()
     assert site.releases() == ALL

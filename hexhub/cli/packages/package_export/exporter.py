@@ -14,6 +14,7 @@ from pathlib import Path
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
+from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.cli.packages.package_export.directory import (
     RegistryDirectory,
@@ -149,7 +150,8 @@ class RepositoryExporter:
                     self._copy(file, release.docs, replacements)
                     paths.append(file.path)
             except UnreadableObject as error:
-                result.omitted[file.path] = str(error)
+                advice = with_hub("run `hexhub storage verify`, and export again")
+                result.omitted[file.path] = f"{error}: {advice}"
         if checksums:
             signed, result.entry = self._source.entry(self._repository, name, checksums)
             for path, staged in replacements.items():
@@ -188,7 +190,7 @@ class RepositoryExporter:
             return
         staged = self._registry.stage(self._source.download(self._repository, file, checksum))
         if staged.checksum != checksum:
-            raise UnreadableObject("the download does not match its checksum: export again")
+            raise UnreadableObject("the download does not match its checksum")
         self._report.copied += 1
         if existing is None:
             self._registry.install(file.path, staged)

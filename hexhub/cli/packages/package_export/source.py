@@ -11,7 +11,6 @@ import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed, is_unknown_route
-from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import STREAM_TIMEOUT_S, Failed, Options
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import signing_key
@@ -85,14 +84,13 @@ class ExportSource:
     def download(self, repository: str, file: Resource, checksum: str) -> Iterator[bytes]:
         """Stream a tarball or docs archive. Raises PackageChanged, UnreadableObject."""
         query = self._query(repository, package=file.name, version=file.version, checksum=checksum)
-        advice = with_hub("run `hexhub storage verify`, and export again")
         with self._options.open(
             "GET", f"{ROUTE}/object", query=query, timeout_s=STREAM_TIMEOUT_S, check=False
         ) as response:
             if response.status == 404:
                 raise PackageChanged
             if response.status == 409:
-                raise UnreadableObject(f"{response.failure()}: {advice}")
+                raise UnreadableObject(str(response.failure()))
             if response.status != 200:
                 error = response.failure()
                 raise Failed(f"cannot read {file.path} of {repository}: {error}", error.exit_code)
@@ -101,7 +99,7 @@ class ExportSource:
             except ConnectionFailed:
                 # The hub detects a corrupt S3 object only while sending it. If the hub is down
                 # instead, the next request fails, before anything is deleted.
-                raise UnreadableObject(f"the download was interrupted: {advice}") from None
+                raise UnreadableObject("the download was interrupted") from None
 
     def entry(
         self, repository: str, name: str, checksums: Mapping[str, str]
