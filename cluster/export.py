@@ -22,9 +22,13 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
-from cluster import recovery, snapshots, state_machine
-from cluster.disk import DATA, RowReader, build_state
+from cluster.consensus import snapshots
 from cluster.errors import Conflict, Damaged
+from cluster.maintenance import recovery
+from cluster.storage import state_machine
+from cluster.storage.environment import DATA
+from cluster.storage.rows import RowReader
+from cluster.storage.state import build_state
 from cluster.store import Change, Store
 from cluster.table import SEPARATOR, Record, after, pack
 from cluster.view import View

@@ -5,11 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import recovery
 from cluster.configuration import name_of
-from cluster.disk import Log, read_state
-from cluster.journal import FORMAT, Journal
-from cluster.migrate import check_schema_supported, pending_steps
+from cluster.consensus.journal import FORMAT, Journal
+from cluster.maintenance import recovery
+from cluster.maintenance.migrate import check_schema_supported, pending_steps
+from cluster.storage.log_file import Log
+from cluster.storage.state import read_state
 from cluster.table import Schema
 
 

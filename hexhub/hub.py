@@ -24,13 +24,13 @@ from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.accounts import anonymous_access
-from hexhub.domain.auth.tokens import Mint
+from hexhub.domain.auth.tokens import TokenInputs
 from hexhub.domain.operations import member_settings
 from hexhub.domain.publishing import admission
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.formats import sealed
-from hexhub.formats.access_token import TokenKey
-from hexhub.formats.ip_addresses import Network
+from hexhub.formats.crypto import sealed
+from hexhub.formats.crypto.access_token import TokenKey
+from hexhub.formats.network.ip_addresses import Network
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
@@ -53,7 +53,7 @@ from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import PUBLIC
-from hexhub.search import Catalogue, DocsSearch
+from hexhub.search import DocsSearch, PackageCatalog
 from hexhub.storage import Storage
 from hexhub.storage.backlog import Backlogs
 from hexhub.storage.memory import SmallBlobs
@@ -61,6 +61,7 @@ from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.task_runner import TaskRunner
 from hexhub.tasks.clock_skew import ClockSkew
+from hexhub.tasks.download_history import DownloadRecorder
 from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
@@ -100,6 +101,8 @@ class AccessSettings:
     """Size limit of a package or docs archive, in bytes."""
     secret_scan: str = "warn"
     """Default action for a release that contains credentials. Organizations can override it."""
+    download_history_days: int = 90
+    """Retention of the download history. 0 turns it off."""
 
     def update_from(self, other: AccessSettings) -> None:
         """Copy all values from `other` in place."""
@@ -225,7 +228,7 @@ class FileServices:
 class Search:
     """The search indexes of this node."""
 
-    packages: Catalogue
+    packages: PackageCatalog
     docs: DocsSearch
 
 
@@ -267,6 +270,7 @@ class Hub:
     backups: Schedule | None = None
     """None: BACKUP_DIR is not set."""
     counters: UsageCounters
+    download_history: DownloadRecorder
     backlogs: Backlogs
     clocks: ClockSkew | None = None
     """None without other members."""
@@ -410,9 +414,11 @@ class Hub:
         """A new API key: 16 random bytes as 32 hex digits."""
         return secrets.token_hex(16)
 
-    def new_mint(self) -> Mint:
+    def new_mint(self) -> TokenInputs:
         """Return the signing key and fresh random values for an access and refresh token pair."""
-        return Mint(self.keys.token_key, secrets.token_urlsafe(16), secrets.token_urlsafe(16))
+        return TokenInputs(
+            self.keys.token_key, secrets.token_urlsafe(16), secrets.token_urlsafe(16)
+        )
 
     def new_token(self) -> str:
         """A new token for a link."""

@@ -10,6 +10,7 @@ from string import Template
 import click
 
 from hexhub import snippets
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.diagnostics import (
     checks_cluster,
     checks_local,
@@ -32,7 +33,6 @@ from hexhub.cli.packages.package import SERVE_AGAIN
 from hexhub.schema import PUBLIC
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
-NOT_FOUND = 3
 PROBE_TIMEOUT_S = 4.0
 MACHINE_CHECKS = (
     "settings, disk, file limit, sandbox, key files, certificate, DNS, bucket, SMTP, upstream"
@@ -103,7 +103,9 @@ def _check_hub(options: Options, skipped: set[str]) -> Iterator[Finding]:
         except Failed as error:
             skipped.add(about)
             # A local node lacks the newer routes until it is restarted after an upgrade.
-            if options.is_remote or (error.exit_code != NOT_FOUND and _is_reachable(options)):
+            if options.is_remote or (
+                error.exit_code != ExitCode.NOT_FOUND and _is_reachable(options)
+            ):
                 yield Finding(about, "bad", f"not checked: {error}")
 
 
@@ -120,12 +122,12 @@ def check_organization_keys(options: Options) -> Iterator[Finding]:
     """Report organization keys that lost administrative access in an upgrade."""
     found = options.request("GET", "/keys/narrowed")
     for key in found:
-        said = (
+        message = (
             f"{key['name']} of {key['organization']} can no longer administer the organization, "
             "but was used for that directly or possibly through an access token"
         )
         fix = f"to restore access: {key['allow_again']}"
-        yield Finding("keys", "note", said, fix, "narrowed_keys")
+        yield Finding("keys", "note", message, fix, "narrowed_keys")
 
 
 def check_grants(options: Options) -> Iterator[Finding]:
@@ -148,37 +150,39 @@ def check_public_packages(options: Options) -> Iterator[Finding]:
     try:
         rows = options.request("GET", "/packages/review")
     except Failed as error:
-        if error.exit_code != NOT_FOUND:
+        if error.exit_code != ExitCode.NOT_FOUND:
             raise
         yield Finding("packages", "note", "not checked: the node runs a release before 0.5.0")
         return
     for row in rows:
         name = row["organization"]
         if row["rules"]:
-            said = (
+            message = (
                 f"since 0.5.0, the publishing rules of {name} ({', '.join(row['rules'])}) also "
                 f"apply to its public packages: {', '.join(row['packages'])}"
             )
-            yield Finding("packages", "note", said, f"to review them: hexhub org publishing {name}")
+            yield Finding(
+                "packages", "note", message, f"to review them: hexhub org publishing {name}"
+            )
         for owner in row["non_member_owners"]:
-            said = (
+            message = (
                 f"{owner['username']} is not a member of {name}, but can publish its package "
                 f"{owner['package']} as a direct owner"
             )
             fix = f"if unintended: {owner['command']}"
             action = "outside_owners" if owner["level"] == "full" else ""  # only these lost access
-            yield Finding("packages", "note", said, fix, action)
+            yield Finding("packages", "note", message, fix, action)
 
 
 def check_administrators(options: Options) -> Iterator[Finding]:
     """Report organizations, or the hub, whose administrators are all disabled or suspended."""
     found = options.request("GET", "/unattended")
     for row in found:
-        said = f"{row['name']} has no active administrator"
+        message = f"{row['name']} has no active administrator"
         give = f"hexhub org member add {row['name']} NAME --role admin"
         if row["hub"]:
             give = "hexhub user admin NAME"
-        yield Finding("administrators", "bad", said, f"hexhub user resume NAME, or {give}")
+        yield Finding("administrators", "bad", message, f"hexhub user resume NAME, or {give}")
 
 
 def check_withheld_names(options: Options) -> Iterator[Finding]:
@@ -186,26 +190,26 @@ def check_withheld_names(options: Options) -> Iterator[Finding]:
     try:
         names = [row["name"] for row in options.request("GET", "/names/withheld")]
     except Failed as error:
-        if error.exit_code != NOT_FOUND:
+        if error.exit_code != ExitCode.NOT_FOUND:
             raise
         yield Finding("names", "note", "not checked: the node runs a release before 0.5.0")
         return
     if names:
-        said = f"cached upstream packages are withheld, so builds that use them fail: {', '.join(names)}"
+        message = f"cached upstream packages are withheld, so builds that use them fail: {', '.join(names)}"
         fix = f"{SERVE_AGAIN}, or if that is intended, hexhub mirror evict NAME"
-        yield Finding("names", "note", said, fix, "withheld_packages")
+        yield Finding("names", "note", message, fix, "withheld_packages")
 
 
 def check_removed_names(options: Options) -> Iterator[Finding]:
     """Report removed packages whose names exist upstream, until an exception selects a package."""
     rows = options.request("GET", "/names/clashes")
     if count := sum(row.get("state", "hosted") != "hosted" for row in rows):
-        said = f"removed or reverted packages whose names exist upstream: {count}"
+        message = f"removed or reverted packages whose names exist upstream: {count}"
         fix = (
             "list them with hexhub package clashes, then run "
             "hexhub package allow REPOSITORY/NAME with --wins upstream or --wins own"
         )
-        yield Finding("name clashes", "note", said, fix, "removed_names")
+        yield Finding("name clashes", "note", message, fix, "removed_names")
 
 
 def check_rejected_files(options: Options) -> Iterator[Finding]:
@@ -213,12 +217,12 @@ def check_rejected_files(options: Options) -> Iterator[Finding]:
     try:
         rows = options.request("GET", "/mirror/rejected")
     except Failed as error:
-        if error.exit_code != NOT_FOUND:
+        if error.exit_code != ExitCode.NOT_FOUND:
             raise
         yield Finding("mirror", "note", "not checked: the node runs a release before 0.5.0")
         return
     for row in rows[:REJECTED_SHOWN]:
-        said = (
+        message = (
             f"{row['path']} of {row['upstream']} has been rejected since {row['since'][:16]}: "
             f"{row['reason']}"
         )
@@ -229,7 +233,7 @@ def check_rejected_files(options: Options) -> Iterator[Finding]:
                 f"purge any caching proxy. The hub accepts the file at {row['accepted_at'][:16]} "
                 f"UTC, or immediately after hexhub mirror evict --path {row['path']}{upstream}"
             )
-        yield Finding("mirror", "bad", said, fix)
+        yield Finding("mirror", "bad", message, fix)
     if more := len(rows[REJECTED_SHOWN:]):
         yield Finding("mirror", "bad", f"{more} more files are rejected", "see the node's log")
 
@@ -272,7 +276,7 @@ def doctor(context: click.Context, as_json: bool) -> None:
     }
     show(value, as_json, "\n".join(lines))
     if any(each.level == "bad" for each in found):
-        raise Failed("some checks failed", 1)
+        raise Failed("some checks failed", ExitCode.FAILURE)
 
 
 def _check_name(finding: Finding) -> str:
@@ -281,13 +285,19 @@ def _check_name(finding: Finding) -> str:
 
 def _finding_text(finding: Finding) -> str:
     fix = f"\n      fix: {finding.fix}" if finding.fix and finding.level != "ok" else ""
-    return f"{LEVELS[finding.level]}  {_check_name(finding)}: {finding.said}{fix}"
+    return f"{LEVELS[finding.level]}  {_check_name(finding)}: {finding.message}{fix}"
 
 
 def _finding_json(finding: Finding) -> dict[str, str]:
     """`about` and `said` are the released names of `check` and `message`."""
-    released = {name: getattr(finding, name) for name in ("about", "level", "said", "fix")}
-    return {"check": _check_name(finding), "message": finding.said} | released
+    return {
+        "check": _check_name(finding),
+        "message": finding.message,
+        "about": finding.about,
+        "level": finding.level,
+        "said": finding.message,
+        "fix": finding.fix,
+    }
 
 
 @doctor.command("client")
@@ -300,7 +310,7 @@ def client(options: Options, url: str | None) -> None:
     public_url, has_mirror = _client_settings(options)
     given = (url or public_url).rstrip("/")
     if "'" in given:
-        raise Failed("the URL must not contain a quote", 2)
+        raise Failed("the URL must not contain a quote", ExitCode.USAGE)
     mirrors = "yes" if has_mirror else "no"
     add = snippets.render("mix-repository", snippets.Target("$URL", "ORG", "$FINGERPRINT"))
     filled = Template(text).substitute(

@@ -19,9 +19,9 @@ from urllib.parse import urlsplit
 
 from hexhub.config import values as v
 from hexhub.config.values import Network, Secret
-from hexhub.formats.rate_limits import RateLimits
-from hexhub.formats.s3_url import S3Url
-from hexhub.formats.spelling import suggestion
+from hexhub.formats.configuration.rate_limits import RateLimits
+from hexhub.formats.configuration.s3_url import S3Url
+from hexhub.formats.text.spelling import suggestion
 
 Known = Mapping[str, Any]
 Scope = Literal["node", "cluster", "voters", "each member", "each voter", "enforced"]
@@ -595,6 +595,15 @@ class Config:
         "warn",
         "Action for releases that contain secrets; organizations can override it",
         scope="cluster",
+        live=True,
+    )
+    download_history_days: int = _setting(
+        v.number(0, 3650),
+        90,
+        "Retention of the download history; 0 turns it off and deletes it",
+        scope="cluster",
+        unit="days",
+        bare=False,
         live=True,
     )
     basic_auth: bool = _setting(

@@ -12,7 +12,7 @@ from cluster import NoLeader, View
 from hexhub.derived import invalidation
 from hexhub.derived.change_counters import EVERYTHING, slot_for
 from hexhub.domain.accounts import permissions, users
-from hexhub.domain.auth import job_keys, principals, tokens
+from hexhub.domain.auth import downloaders, job_keys, principals, tokens
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.errors import (
     BadRequest,
@@ -22,13 +22,13 @@ from hexhub.errors import (
     TooManyRequests,
     Unauthenticated,
 )
-from hexhub.formats.git_names import NETRC_LOGIN
-from hexhub.http import client_workarounds, otp, stale_permissions
+from hexhub.formats.git.git_names import NETRC_LOGIN
+from hexhub.http import client_workarounds, otp, request_log, stale_permissions
 from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import Grant
 from hexhub.hub import Hub
 from hexhub.limits.failed_attempts import SIGN_IN
-from hexhub.schema import Key, Membership, Session, Token, User
+from hexhub.schema import PUBLIC, Key, Membership, Session, Token, User
 
 GRANT_TTL_S = 60.0
 """How long a permission may be cached while the rows that grant it are unchanged."""
@@ -102,6 +102,8 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
     The grant expires with the credential, when a row that grants the permission changes, and within
     a minute, so that the credential's last use is recorded. Returns None for a password.
     """
+    if repository != PUBLIC and permissions.is_restricted(actor):
+        return None  # it would also cover the packages that other callers have cached
     hub, rows = call.hub, []
     ends: list[float | None] = [call.now.timestamp() + GRANT_TTL_S]
     with hub.store.view() as view:
@@ -111,8 +113,9 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
             )
             end = row.revoke_at if isinstance(row, Key) else row.expires_at
             ends.append(end.timestamp() if end else None)
-    if not rows:
-        return None
+        if not rows:
+            return None
+        downloader = downloaders.identify(view, actor, repository)
     if actor.user is not None:
         rows.append(invalidation.row_slot(Membership, repository, actor.user.username))
     for grant in actor.job:
@@ -126,6 +129,8 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
         stamp=hub.topics.counters.stamp((EVERYTHING, *rows)),
         until=min(end for end in ends if end is not None),
         actor=actor.name,
+        downloader=downloader,
+        log_fields=request_log.key_field(actor.key_name),
     )
 
 
@@ -165,6 +170,20 @@ async def repository_actor(call: Call) -> Actor:
     if value.startswith("Basic "):
         return await _look_up(call, key_actor, _credentials(value.removeprefix("Basic "))[1])
     return await _key_or_token_actor(call, value)
+
+
+def identify_sender(call: Call) -> Actor:
+    """Resolve a credential that the route does not require, without waiting or failing.
+
+    The local tables may be stale, so the result must not authorize anything.
+    """
+    value = header(call) or ""
+    try:
+        if value.startswith("Basic "):
+            return key_actor(call, _credentials(value.removeprefix("Basic "))[1])
+        return _secret_actor(call, value)
+    except (Unauthenticated, NoLeader):
+        return NOBODY
 
 
 async def _key_or_token_actor(call: Call, value: str) -> Actor:

@@ -19,7 +19,7 @@ from urllib.parse import unquote_to_bytes
 from aiohttp.web import BaseRequest, StreamResponse
 
 from hexhub.errors import BadRequest
-from hexhub.formats.rate_limits import READ, WRITE
+from hexhub.formats.configuration.rate_limits import READ, WRITE
 from hexhub.http.call import Call
 
 Handler: TypeAlias = Callable[[Call], Awaitable[StreamResponse]]
@@ -38,7 +38,8 @@ class Access:
     With `credentials`, anonymous callers get a 401.
     `permission` is the API permission that a key needs, `read` or `write`. Flags also admit a key
     for this `package`, for organization `administration`, from trusted `publishing` of this
-    package, or for the `project` in the path.
+    package, or for the `project` in the path. A publish-only key is admitted for `publishing` and
+    `retiring`.
     """
 
     name: str
@@ -47,6 +48,7 @@ class Access:
     package: bool = False
     administration: bool = False
     publishing: bool = False
+    retiring: bool = False
     project: bool = False
     verified: bool = True
     operator: bool = False
@@ -66,7 +68,7 @@ class Route:
     when: Condition | None = None
     """A further condition on the request; routes of one path are tried in order."""
     group: str = READ
-    """The rate limit group; see formats/rate_limits.py."""
+    """The rate limit group; see formats/configuration/rate_limits.py."""
 
 
 class Routes:

@@ -30,8 +30,8 @@ from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import secret_rotation
 from hexhub.errors import CannotStart, Invalid, NotFound
-from hexhub.formats import sealed
-from hexhub.formats.access_token import TokenKey
+from hexhub.formats.crypto import sealed
+from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.http import forwarding, stale_permissions
 from hexhub.http.dispatch import Dispatcher, Log
 from hexhub.http.request_log import RequestLog
@@ -81,7 +81,7 @@ from hexhub.sandbox.inspection.inspector import TarballInspector
 from hexhub.sandbox.rendering.renderer import Renderer
 from hexhub.sandbox.secret_scan.scanner import SecretScanner
 from hexhub.schema import FormerUser, User, schema
-from hexhub.search import Catalogue, DocsSearch
+from hexhub.search import DocsSearch, PackageCatalog
 from hexhub.sites import (
     api,
     client_setup,
@@ -95,7 +95,7 @@ from hexhub.sites import (
     sources as source_site,
     web,
 )
-from hexhub.sites.shared import hub_config
+from hexhub.sites.shared.configuration import hub_config
 from hexhub.storage import Storage
 from hexhub.storage.backends import backfill_target_of
 from hexhub.storage.backfill import Backfill
@@ -105,6 +105,7 @@ from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.tasks import pending_revocations
 from hexhub.tasks.clock_skew import ClockSkew
+from hexhub.tasks.download_history import DownloadRecorder
 from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
@@ -274,7 +275,7 @@ async def open_hub(
                 ),
                 migration=migration,
             ),
-            search=Search(packages=Catalogue(store, releases), docs=docs_search),
+            search=Search(packages=PackageCatalog(store, releases), docs=docs_search),
             auth=Authentication(
                 passwords=passwords,
                 attempts=FailedAttempts(enabled=not config.hex_test_mode),
@@ -294,6 +295,7 @@ async def open_hub(
             if node.clustered
             else None,
             counters=UsageCounters(store),
+            download_history=DownloadRecorder(store, now),
             sender=Sender(
                 node,
                 config.smtp_url.reveal() if config.smtp_url else None,
@@ -475,10 +477,11 @@ async def _first_administrator(config: Config, hub: Hub) -> None:
 
 
 async def _last_flush(hub: Hub) -> None:
-    """Flush usage counters with a timeout: the last node to stop has no quorum."""
-    with suppress(TimeoutError):
+    """Flush the usage buffers with a timeout: the last node to stop has no quorum."""
+    with suppress(TimeoutError, ClusterError):
         async with asyncio.timeout(hub.timings.last_flush_s):
             await hub.counters.flush()
+            await hub.download_history.flush()
 
 
 async def _caught_up(node: Node) -> None:
@@ -504,6 +507,7 @@ def public_site(
     """Build the public HTTP server. `use_cache` enables the response cache."""
     routes = router(config.docs_host)
     if use_cache:
+        hub.download_history.sources.append(metrics.tallies.take_downloads)
         lookup = CacheLookup(
             ResponseCache(hub.topics.counters),
             CurrentAddressFilter(hub.limits, hub.topics.counters),

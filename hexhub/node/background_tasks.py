@@ -20,11 +20,13 @@ from hexhub.node import (
     storage_tasks,
 )
 from hexhub.node.state_watcher import StateWatcher
-from hexhub.sites.shared import cluster_join_audit, hub_config
+from hexhub.sites.shared.configuration import hub_config
+from hexhub.sites.shared.membership import cluster_join_audit
 from hexhub.task_runner import Task
 from hexhub.tasks import (
     audit_chain,
     cache_cleanup,
+    download_history_cleanup,
     download_totals,
     expired_rows,
     expiring_keys,
@@ -52,6 +54,10 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield Task("cache_warmup", partial(_warm_caches, hub), None)
     yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
     yield hub.counters.task()
+    yield hub.download_history.task()
+    yield download_history_cleanup.task(
+        store, now, lambda: hub.access_settings.download_history_days
+    )
     yield download_totals.task(store, now)
     yield audit_chain.task(store)
     yield from table_integrity.tasks(hub.node, hub.reopen)

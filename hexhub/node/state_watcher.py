@@ -25,7 +25,8 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import copied_hubs
 from hexhub.errors import HubError
 from hexhub.hub import Hub
-from hexhub.sites.shared import cluster_members, takeovers
+from hexhub.sites.shared.membership import cluster_members
+from hexhub.sites.shared.operations import takeovers
 from hexhub.task_runner import Task
 
 INTERVAL_S = 2.0
@@ -35,7 +36,7 @@ ORIGINAL_INTERVAL_S = 10.0
 """The interval of the search for a running original, once its response is overdue."""
 
 
-class Report(msgspec.Struct, frozen=True):
+class HubAnnouncement(msgspec.Struct, frozen=True):
     """What a hub states to nodes of other clusters that have its secret."""
 
     is_in_use: bool = False
@@ -58,7 +59,7 @@ class StateWatcher:
         with self._hub.store.view() as view:
             is_in_use = self._state.is_active and not empty_node.is_blank(view)
             taken_over_at = copied_hubs.taken_over_at(view, self._state.cluster)
-        return msgspec.msgpack.encode(Report(is_in_use, taken_over_at))
+        return msgspec.msgpack.encode(HubAnnouncement(is_in_use, taken_over_at))
 
     def task(self) -> Task:
         """Return the task that repeats the check, and follows CLUSTER_JOIN."""
@@ -90,8 +91,8 @@ class StateWatcher:
         if state.evidence is not None and not self._has_ended(state.evidence):
             if state.is_copy and (successor := await self._find_successor()):
                 state.record(successor)
-            elif not node.superseded and (told := self._told_to_join()):
-                state.record(told)
+            elif not node.superseded and (evidence := self._told_to_join()):
+                state.record(evidence)
             return
         found = (
             await self._find_successor()
@@ -193,8 +194,8 @@ class StateWatcher:
         return self._evidence("setting", self._target)
 
     async def _find_existing_hub(self) -> Evidence | None:
-        if told := self._told_to_join():
-            return told
+        if evidence := self._told_to_join():
+            return evidence
         if self._has_listed_peers and self._may_have_lost_volume():
             for other in await self._hub.node.find_other_clusters(STARTUP_WAIT_S):
                 is_hub = other.members > 1 or _decode(other).is_in_use
@@ -225,9 +226,9 @@ class StateWatcher:
             raise
 
 
-def _decode(other: OtherCluster) -> Report:
+def _decode(other: OtherCluster) -> HubAnnouncement:
     """A release before 0.5.0 sends no report."""
     try:
-        return msgspec.msgpack.decode(other.report, type=Report)
+        return msgspec.msgpack.decode(other.report, type=HubAnnouncement)
     except msgspec.DecodeError:
-        return Report()
+        return HubAnnouncement()

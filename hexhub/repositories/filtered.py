@@ -13,16 +13,16 @@ from cachetools import LRUCache
 
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.blocked_memo import BlockedMemo, next_expiry
-from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import hosted_verdicts, registry
 from hexhub.domain.rules.release_rules import ALLOWED, Blocked, RuleSet, Verdict
 from hexhub.errors import NotFound
-from hexhub.formats import registry as wire
+from hexhub.formats.repository import registry as wire
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC, Package, Release
+from hexhub.single_flight import SingleFlight
 
 if TYPE_CHECKING:
     from cluster import Change, Store, View
@@ -57,8 +57,8 @@ class FilteredRepositories:
         if not ruled or path.startswith("policies/"):
             return await self._own.get(repository, path)
         source = (self._own.state(repository), self.rules.changes)
-        made = self._memo.get((repository, path), source, self.rules.now())
-        if made is None:
+        cached = self._memo.get((repository, path), source, self.rules.now())
+        if cached is None:
             rules = self.rules.for_repository(repository)
             make = partial(self._make, repository, path, rules, source)
             kind, _, name = path.partition("/")
@@ -67,8 +67,8 @@ class FilteredRepositories:
             else:
                 build = partial(self._own.run_in_thread, make)
                 built = await self._building.run((repository, path, source), build)
-            made = self._memo.put((repository, path), built)
-        return made.resource
+            cached = self._memo.put((repository, path), built)
+        return cached.resource
 
     async def blocked(self, repository: str, name: str) -> Blocked:
         """Return the releases that `packages/NAME` omits, with their reasons."""

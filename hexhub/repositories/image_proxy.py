@@ -25,6 +25,7 @@ from yarl import URL
 
 from hexhub.errors import NotFound
 from hexhub.outbound.http_client import Client, NotAllowed, TooLarge, is_public, read
+from hexhub.single_flight import SingleFlight
 
 SIZE_MAX = 2_000_000
 ADDRESS_MAX = 2_000
@@ -92,17 +93,17 @@ class ImageProxy:
             allowed=allowed,
             ports=ports,
         )
-        self._kept: LRUCache[str, _CacheEntry] = LRUCache(MEMORY_MAX, _weight)
-        self._fetching: dict[str, asyncio.Task[Picture | None]] = {}
+        self._cache: LRUCache[str, _CacheEntry] = LRUCache(MEMORY_MAX, _weight)
+        self._fetching = SingleFlight[Picture | None]()
         self._slots = asyncio.Semaphore(CONCURRENCY)
 
     async def get(self, address: str) -> Picture:
         """Return the image at a URL. Raises NotFound if it cannot be fetched."""
-        kept = self._kept.get(address)
-        if kept is None or kept.until <= self._now():
-            picture = await self._fetched(address, kept.picture if kept else None)
+        cached = self._cache.get(address)
+        if cached is None or cached.until <= self._now():
+            picture = await self._fetched(address, cached.picture if cached else None)
         else:
-            picture = kept.picture
+            picture = cached.picture
         if picture is None:
             raise NotFound("This image could not be fetched.")
         return picture
@@ -111,22 +112,17 @@ class ImageProxy:
         """Fetch an image once for all concurrent callers. Fall back to `known` on failure."""
         if not self.enabled:
             return known
-        task = self._fetching.get(address)
-        if task is None:
-            if len(self._fetching) >= WAITING_MAX:
-                return known
-            task = asyncio.get_running_loop().create_task(self._fetch(address))
-            self._fetching[address] = task
-            task.add_done_callback(lambda _: self._fetching.pop(address))
-        found = await asyncio.shield(task)
+        if not self._fetching.is_running(address) and len(self._fetching.tasks()) >= WAITING_MAX:
+            return known
+        found = await self._fetching.run(address, lambda: self._fetch(address))
         good_for = CACHE_TTL if found else FAILURE_TTL
         found = found or known
         self._keep(address, _CacheEntry(found, self._now() + good_for))
         return found
 
-    def _keep(self, address: str, kept: _CacheEntry) -> None:
-        if _weight(kept) <= self._kept.maxsize:
-            self._kept[address] = kept
+    def _keep(self, address: str, entry: _CacheEntry) -> None:
+        if _weight(entry) <= self._cache.maxsize:
+            self._cache[address] = entry
 
     async def _fetch(self, address: str) -> Picture | None:
         try:
@@ -155,7 +151,7 @@ class ImageProxy:
 
     async def close(self) -> None:
         """Cancel running image downloads and close the HTTP client."""
-        for task in self._fetching.values():
+        for task in self._fetching.tasks():
             task.cancel()
         await self._client.close()
 
@@ -172,5 +168,5 @@ async def _picture(response: ClientResponse) -> Picture:
     return Picture(found, response.content_type, etag)
 
 
-def _weight(kept: _CacheEntry) -> int:
-    return 500 + (len(kept.picture.body) if kept.picture else 0)
+def _weight(entry: _CacheEntry) -> int:
+    return 500 + (len(entry.picture.body) if entry.picture else 0)

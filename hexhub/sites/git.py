@@ -23,17 +23,18 @@ from hexhub.errors import (
     TooLarge,
     Unauthenticated,
 )
-from hexhub.formats import git_protocol
-from hexhub.formats.git_protocol import FetchRequest
-from hexhub.formats.rate_limits import READ
-from hexhub.formats.version import sort_key
-from hexhub.http import auth, bodies, responses
+from hexhub.formats.configuration.rate_limits import READ
+from hexhub.formats.git import git_protocol
+from hexhub.formats.git.git_protocol import FetchRequest
+from hexhub.formats.packages.version import sort_key
+from hexhub.http import auth, bodies, download_history, responses
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.repositories.git_remotes import Commits
 from hexhub.schema import PUBLIC, Downloads, Release
-from hexhub.sites.shared import archives, git_releases
+from hexhub.sites.shared.catalog import git_releases
+from hexhub.sites.shared.content import archives
 
 READER = Access("who may fetch from the repository")
 REMOTE = "/git/{repository}/{name}"
@@ -62,7 +63,9 @@ async def _authorize(call: Call) -> None:
         if not (
             permissions.may_fetch_public(call.actor)
             if repository == PUBLIC
-            else permissions.may_fetch(view, call.actor, repository)
+            else permissions.may_fetch(
+                view, call.actor, repository, call.path["name"].removesuffix(".git")
+            )
         ):
             raise NotFound(NOT_FOUND)  # a 401 would make Git erase a valid stored key
 
@@ -149,6 +152,8 @@ async def _record_fetch(call: Call, releases: Sequence[Release]) -> None:
     """
     hub, today = call.hub, call.now.date().isoformat()
     hub.counters.download(packages.latest(releases) or releases[0], call.now)
+    versions = [release.version for release in releases]
+    download_history.record(call, releases[0].repository, releases[0].package, versions)
 
     def mark(view: View, release: Release) -> None:
         key = release.repository, release.package, release.version

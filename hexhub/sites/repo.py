@@ -18,7 +18,7 @@ from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import Forbidden, HubError, NotFound, Unauthenticated
-from hexhub.formats import resource_path
+from hexhub.formats.repository import resource_path
 from hexhub.http import auth, client_workarounds, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Route, Routes
@@ -26,7 +26,8 @@ from hexhub.mirror.client.hub_detection import HUB_KEY_TYPE
 from hexhub.schema import PUBLIC, Policy
 from hexhub.sites import repo_mirror
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
-from hexhub.sites.shared import archives, visibility
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.content import archives
 
 READER = Access("who may fetch from the repository")
 ANYONE = Access("anyone")
@@ -87,7 +88,7 @@ async def _require_fetch(call: Call) -> None:
         allowed = (
             permissions.may_fetch_public(actor) or mirrored
             if repository == PUBLIC
-            else permissions.may_fetch(view, actor, repository)
+            else permissions.may_fetch(view, actor, archives.repository(call), _package(call))
         )
     if not allowed:
         if actor.anonymous and client_workarounds.handles_auth_errors(call.user_agent):
@@ -95,6 +96,11 @@ async def _require_fetch(call: Call) -> None:
         raise NotFound
     call.actor = actor
     call.cache_grant = auth.cache_grant(call, actor, "fetch", repository)
+
+
+def _package(call: Call) -> str | None:
+    """Return the requested package; None for a list, a policy or a key."""
+    return call.path.get("name") or call.path.get("file", "").partition("-")[0] or None
 
 
 async def _actor(call: Call) -> Actor:

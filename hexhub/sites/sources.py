@@ -25,11 +25,13 @@ from hexhub.errors import (
     Unauthenticated,
     Unreachable,
 )
-from hexhub.formats import build_downloads, git_protocol, outbound_url, time_budgets
-from hexhub.formats.build_downloads import DownloadPlan
-from hexhub.formats.lockfile import Lock
-from hexhub.formats.outbound_url import OutboundUrl
-from hexhub.formats.rate_limits import READ
+from hexhub.formats.configuration.rate_limits import READ
+from hexhub.formats.dependencies import build_downloads
+from hexhub.formats.dependencies.build_downloads import DownloadPlan
+from hexhub.formats.dependencies.lockfile import Lock
+from hexhub.formats.git import git_protocol
+from hexhub.formats.network import outbound_url, time_budgets
+from hexhub.formats.network.outbound_url import OutboundUrl
 from hexhub.http import auth, blobs, bodies, responses
 from hexhub.http.call import Call
 from hexhub.http.client_url import client_url
@@ -42,7 +44,8 @@ from hexhub.mirror.sources.origin import NeedsCredentials
 from hexhub.mirror.sources.repositories import COMMIT
 from hexhub.schema import PUBLIC, SourceFile, SourceRepository
 from hexhub.sites import repo_mirror
-from hexhub.sites.shared import projects_locks, source_content
+from hexhub.sites.shared.configuration import source_content
+from hexhub.sites.shared.projects import projects_locks
 
 READER = Access("who may read the mirror")
 ANYONE = Access("anyone")
@@ -348,20 +351,18 @@ async def _plan(call: Call) -> DownloadPlan:
             raise NotFound("Only repositories with an HTTP or HTTPS URL are mirrored.")
         return await call.hub.sources.plan_commit(url, version, call.query.get("directory", ""))
     repository, name = source_content.parse_package(call.hub, name)
-    viewer = call.viewer if repository == PUBLIC else await _require_fetch(call, repository)
+    viewer = call.viewer if repository == PUBLIC else await _require_fetch(call, repository, name)
     return await source_content.plan_release(call.hub, viewer, repository, name, version)
 
 
-async def _require_fetch(call: Call, repository: str) -> Viewer:
-    """Raise NotFound, as for an unknown repository, unless the caller may download its packages."""
+async def _require_fetch(call: Call, repository: str, name: str) -> Viewer:
+    """Raise NotFound, as for an unknown repository, unless the caller may download the package."""
     if auth.header(call) is None:
         raise NotFound
     await auth.sync_permissions(call)
     actor = await auth.repository_actor(call)
     with call.hub.store.view() as view:
-        if not permissions.may_fetch(
-            view, actor, permissions.governing_repository(view, repository)
-        ):
+        if not permissions.may_fetch(view, actor, repository, name):
             raise NotFound
     return viewers.authenticated(actor)
 

@@ -6,11 +6,12 @@ import re
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
-from hexhub.formats import key_presets
-from hexhub.formats.key_presets import parse_permission
+from hexhub.formats.configuration import key_presets
+from hexhub.formats.configuration.key_presets import parse_permission
 
 UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
@@ -49,7 +50,7 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     "packages",
     multiple=True,
     metavar="[ORG/]NAME",
-    help="Limit --preset publish to this existing package. Repeatable.",
+    help="Limit --preset fetch-packages or publish to this existing package. Repeatable.",
 )
 @click.option(
     "--permission",
@@ -57,6 +58,7 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     multiple=True,
     metavar="DOMAIN[:RESOURCE]",
     help="api, api:read, api:write, package:NAME, repositories, repository:ORG, docs:ORG, "
+    "fetch:ORG/NAME (fetch one package), releases (publish and retire), "
     "project:ORG/NAME (upload a lock file), mcp (coding assistants), hub (hub configuration), "
     "admin and admin:read (remote administration), or "
     "organization (administer the organization that owns the key). Repeatable. "
@@ -88,6 +90,8 @@ def key_create(
     }
     value = options.request("POST", "/keys", body=body | owner)
     show(value, as_json, value["secret"])
+    for warning in value.get("warnings", ()):
+        click.echo(f"warning: {warning}", err=True)
 
 
 def _expand_preset(
@@ -96,8 +100,10 @@ def _expand_preset(
     """Return the preset's permissions. Expanding it here also works with hubs of older releases."""
     if (preset == key_presets.PROJECT) != bool(project):
         raise click.UsageError("--preset project and --project NAME must be used together")
-    if packages and preset != key_presets.PUBLISH:
-        raise click.UsageError("--package requires --preset publish")
+    if packages and preset not in (key_presets.PUBLISH, key_presets.FETCH_PACKAGES):
+        raise click.UsageError("--package requires --preset publish or --preset fetch-packages")
+    if preset == key_presets.FETCH_PACKAGES and not packages:
+        raise click.UsageError("--preset fetch-packages requires --package NAME")
     if preset is None:
         return []
     if org is None and preset not in key_presets.PERSONAL:
@@ -180,7 +186,7 @@ def key_revoke(
     """Revoke a key."""
     owner = _owner(user_name, org)
     if not any(row["name"] == name for row in options.request("GET", "/keys", query=owner)):
-        raise Failed(f"{user_name or org} has no key {name}", 3)
+        raise Failed(f"{user_name or org} has no key {name}", ExitCode.NOT_FOUND)
     if not consent.confirm(f"the key {name} of {user_name or org}", as_json):
         return
     value = options.request("DELETE", f"/keys/{quote_segment(name)}", query=owner)

@@ -10,11 +10,12 @@ from typing import Any
 import click
 import msgspec
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.packages.package import withheld_warning
 from hexhub.config import hub_config_files
 from hexhub.errors import Malformed
-from hexhub.formats import hub_config_file, rule_names
+from hexhub.formats.configuration import hub_config_file, rule_names
 
 APPLY_TIMEOUT_S = 600.0
 
@@ -68,13 +69,14 @@ def apply(
         read = [file for each in files for file in hub_config_files.read(each)]
     except Malformed as error:
         raise Failed(
-            str(error), 5 if isinstance(error, hub_config_file.InvalidRule) else 2
+            str(error),
+            ExitCode.INVALID if isinstance(error, hub_config_file.InvalidRule) else ExitCode.USAGE,
         ) from None
     body = {"files": msgspec.to_builtins(read), "plan": plan, "prune": prune}
     changes = options.request("PUT", "/setup", body=body, timeout_s=APPLY_TIMEOUT_S)
     show_changes(changes, as_json)
     if plan and exit_code and changes:
-        raise SystemExit(11)
+        raise SystemExit(ExitCode.PLAN_HAS_CHANGES)
 
 
 def show_changes(changes: list[dict[str, Any]], as_json: bool) -> None:
@@ -87,17 +89,17 @@ def show_changes(changes: list[dict[str, Any]], as_json: bool) -> None:
 def _line(change: dict[str, Any]) -> str:
     if change["part"].startswith("rule "):
         change = _with_rule_names(change)
-    said = f"{change['sign']} {change['part']}"
+    line = f"{change['sign']} {change['part']}"
     if change["sign"] == "~":
         before, after = change["before"], change["after"]
         # Only its unchanged claims identify a publisher among those of its package.
         if isinstance(after, dict) and before and not change["part"].startswith("publisher "):
-            return f"{said}: {', '.join(_changed_fields(before, after))}"
-        return f"{said}: {_value(before)} -> {_value(after)}"
+            return f"{line}: {', '.join(_changed_fields(before, after))}"
+        return f"{line}: {_value(before)} -> {_value(after)}"
     value = change["after"]
     if change["sign"] == "-" and change["part"].startswith("publisher "):
         value = change["before"]  # A package can have several publishers.
-    return said if value is None else f"{said}: {_value(value)}"
+    return line if value is None else f"{line}: {_value(value)}"
 
 
 def _changed_fields(before: dict[str, Any], after: dict[str, Any]) -> Iterator[str]:

@@ -38,7 +38,7 @@ class Finding:
 
     about: str
     level: str
-    said: str
+    message: str
     fix: str = ""
     action: str = ""
     """The key in `checks_upgrade.ACTIONS`, if this finding is an outstanding upgrade action."""
@@ -116,9 +116,9 @@ def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:
     found = os.statvfs(folder)
     free = found.f_bavail * found.f_frsize
     level = "bad" if free < DISK_BAD else "note" if free < DISK_WARN else "ok"
-    said = f"{free >> 20} MiB free in {folder}"
+    free_space = f"{free >> 20} MiB free in {folder}"
     yield Finding(
-        "disk", level, said, "" if level == "ok" else "free up space: writes stop at 64 MiB"
+        "disk", level, free_space, "" if level == "ok" else "free up space: writes stop at 64 MiB"
     )
     if found.f_flag & os.ST_RDONLY or not os.access(folder, os.W_OK):
         yield Finding(
@@ -162,7 +162,7 @@ def check_root_secret(config: Config) -> Iterator[Finding]:
 
 def check_key_files(config: Config) -> Iterator[Finding]:
     """Check that the configured key files are valid and that the signing key is private."""
-    from hexhub.formats import signing_key
+    from hexhub.formats.crypto import signing_key
     from hexhub.outbound import trust_store
 
     if (authorities := config.upstream_ca_file) is not None:

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.tar_files import READ_ERRORS, open_tar
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json
-from hexhub.cli.imports.report import UNVERIFIED, Report
+from hexhub.cli.imports.report import ImportReport
 
 
 @click.group("import", cls=CommandGroup)
@@ -43,15 +44,17 @@ def static(
 ) -> None:
     """Import a static registry built by `mix hex.registry build`.
 
-    FOLDER contains tarballs/, packages/ and public_key.
+    FOLDER contains tarballs/, packages/ and public_key. For a package export, it is DIR/repos/NAME.
     """
+    from hexhub.cli.imports.advisories import import_advisories
     from hexhub.cli.imports.pipeline import Pipeline
     from hexhub.cli.imports.static import open_static
     from hexhub.cli.imports.target import Target
 
-    report, target = Report(), Target(options, repository)
+    report, target = ImportReport(), Target(options, repository)
     source = open_static(folder, report)
     asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
+    import_advisories(options, folder, repository, report, dry_run=dry_run)
     report.finish(as_json=as_json, dry_run=dry_run)
 
 
@@ -73,7 +76,7 @@ def phoenix(
     from hexhub.cli.imports.pipeline import Pipeline
     from hexhub.cli.imports.target import Target
 
-    report, target = Report(), Target(options, repository)
+    report, target = ImportReport(), Target(options, repository)
     try:
         with open_tar(file) as archive:
             source = PhoenixBackup(archive, report)
@@ -81,7 +84,7 @@ def phoenix(
                 source.warn_about_private_packages(report)
             asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
     except READ_ERRORS as error:
-        raise Failed(f"{file} cannot be read: {error}", UNVERIFIED) from None
+        raise Failed(f"{file} cannot be read: {error}", ExitCode.CORRUPT) from None
     report.finish(as_json=as_json, dry_run=dry_run)
 
 

@@ -11,13 +11,14 @@ from collections.abc import Awaitable
 from dataclasses import replace
 from typing import Any
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import comparison
 from hexhub.cli.imports.comparison import Difference, Expected
 from hexhub.cli.imports.dependencies import check_dependencies
 from hexhub.cli.imports.preview import Preview
-from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import (
     NO_DOCS,
     OWN,
@@ -27,10 +28,10 @@ from hexhub.cli.imports.source import (
     SourceUnavailable,
     Unverifiable,
 )
-from hexhub.cli.imports.target import NOT_FOUND, HubPackage, Target
+from hexhub.cli.imports.target import HubPackage, Target
 from hexhub.domain.publishing.releases import MESSAGE_LENGTH_MAX, MESSAGE_LENGTH_MIN, REASONS
 from hexhub.errors import Malformed
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 
 CONCURRENCY = 4
 FAILURES_MAX = 5
@@ -51,7 +52,7 @@ class Pipeline:
     """One run. A rejected item does not stop the others."""
 
     def __init__(
-        self, source: Source, target: Target, report: Report, *, user: str, dry_run: bool
+        self, source: Source, target: Target, report: ImportReport, *, user: str, dry_run: bool
     ) -> None:
         self._source, self._target, self._report = source, target, report
         self._user, self._dry_run = user, dry_run
@@ -71,7 +72,7 @@ class Pipeline:
         try:
             self._roles = await self._target.roles()
         except Failed as error:
-            if error.exit_code != NOT_FOUND:
+            if error.exit_code != ExitCode.NOT_FOUND:
                 raise
             self._report.skipped[NO_TARGET] = (
                 f"there is no organization {self._target.repository}: "

@@ -8,20 +8,23 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import registry_index, source
-from hexhub.cli.imports.report import UNVERIFIED, Report
+from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease
 from hexhub.errors import Malformed
-from hexhub.formats import envelope, registry, signing_key, tarball
+from hexhub.formats.crypto import signing_key
+from hexhub.formats.packages import tarball
+from hexhub.formats.repository import envelope, registry
 
 REGISTRY_FILES = ("packages", "names", "versions", "public_key")
 
 
-def open_static(folder: Path, report: Report) -> source.Source:
+def open_static(folder: Path, report: ImportReport) -> source.Source:
     """Return the source for a directory. Raises Failed."""
     if not (folder / "tarballs").is_dir():
-        raise Failed(f"{folder} has no tarballs/: it is not a static registry", 2)
+        raise Failed(f"{folder} has no tarballs/: it is not a static registry", ExitCode.USAGE)
     if any((folder / name).exists() for name in REGISTRY_FILES):
         return StaticRegistry(folder, report)
     report.warnings["registry"] = (
@@ -118,7 +121,7 @@ class TarballDirectory(_Directory):
 class StaticRegistry(_Directory):
     """A signed registry. Without its public key, it is used and reported as unverified."""
 
-    def __init__(self, folder: Path, report: Report) -> None:
+    def __init__(self, folder: Path, report: ImportReport) -> None:
         super().__init__(folder)
         self._report = report
         self._key = self._load_key()
@@ -131,7 +134,7 @@ class StaticRegistry(_Directory):
             if (pem := _read(path)) is not None:
                 return signing_key.load_public_key(pem)
         except Malformed as error:
-            raise Failed(f"{path}: {error}", UNVERIFIED) from None
+            raise Failed(f"{path}: {error}", ExitCode.CORRUPT) from None
         self._report.unverified["public_key"] = (
             "is missing, so no signature was verified: copy it into the directory"
         )

@@ -9,14 +9,15 @@ from typing import BinaryIO
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.common.transfers import replacing
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.domain.core import audit as audit_log
 from hexhub.errors import Malformed
-from hexhub.formats import text_file
-from hexhub.formats.control_characters import json_for_terminal
+from hexhub.formats.text import text_file
+from hexhub.formats.text.control_characters import json_for_terminal
 
 
 @click.group("audit", cls=CommandGroup)
@@ -79,9 +80,11 @@ def verify(file: BinaryIO, as_json: bool) -> None:
             json.loads(line) for line in text_file.read_lines(file) if line.strip()
         )
     except (Malformed, ValueError, AttributeError) as error:
-        raise Failed(f"the hash chain is broken: {error}", 5) from None
+        raise Failed(f"the hash chain is broken: {error}", ExitCode.INVALID) from None
     if not count:
-        raise Failed("the export has no records, so nothing was verified: export it again", 5)
+        raise Failed(
+            "the export has no records, so nothing was verified: export it again", ExitCode.INVALID
+        )
     show(
         {"records": count, "intact": True, "holds": True},
         as_json,

@@ -7,13 +7,16 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import explain_unknown_route, is_unknown_route
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.diagnostics.checks_local import Finding
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.errors import Malformed
-from hexhub.formats import build_downloads, git_names, text_file
-from hexhub.formats.lockfile import Lock, LockedRelease
+from hexhub.formats.dependencies import build_downloads
+from hexhub.formats.dependencies.lockfile import Lock, LockedRelease
+from hexhub.formats.git import git_names
+from hexhub.formats.text import text_file
 from hexhub.schema import PUBLIC
 
 TIMEOUT_S = 900.0
@@ -64,7 +67,9 @@ def parse_tools(given: Iterable[str]) -> dict[str, list[str]]:
             build_downloads.tool_url(tool, version, "linux-x64")
         except Malformed:
             tools = ", ".join(build_downloads.TOOLS)
-            raise Failed(f"--tool {each}: expected TOOL@VERSION, for one of {tools}", 2) from None
+            raise Failed(
+                f"--tool {each}: expected TOOL@VERSION, for one of {tools}", ExitCode.USAGE
+            ) from None
         found.setdefault(tool, []).append(version)
     return found
 

@@ -11,11 +11,14 @@ import click
 from aiohttp import ClientError
 
 from hexhub.cli.common import http_client
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.framework.package_access import PackageAccess, select_access
 from hexhub.errors import Malformed
-from hexhub.formats import attestation, envelope, registry, signing_key, tarball
+from hexhub.formats.crypto import attestation, signing_key
+from hexhub.formats.packages import tarball
+from hexhub.formats.repository import envelope, registry
 from hexhub.outbound.http_client import NotAllowed, TooLarge
 from hexhub.schema import PUBLIC
 
@@ -68,7 +71,9 @@ def verify(
     except Malformed as error:
         raise Failed(str(error)) from None
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
-        raise Failed(f"cannot reach {hub}: {str(error) or type(error).__name__}", 6) from None
+        raise Failed(
+            f"cannot reach {hub}: {str(error) or type(error).__name__}", ExitCode.UNAVAILABLE
+        ) from None
     built = found["built_from"] or "unknown (no provenance)"
     lines = [
         f"{name} {version} matches the signed registry of {hub}",

@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.local_node import warn
 from hexhub.cli.diagnostics.checks_local import (
     check_certificate,
@@ -111,12 +112,12 @@ def config_check(options: Options, as_json: bool) -> None:
         click.echo(f"warning: UPSTREAM_URL: {KEY_UNKNOWN}. Run `{KEY_COMMAND}`.", err=True)
     for finding in check_files_and_variables(options.local):
         if finding.level == "bad":
-            raise Failed(f"{finding.said}: run `{finding.fix}`")
-        warn(f"{finding.said}: {finding.fix}")
+            raise Failed(f"{finding.message}: run `{finding.fix}`")
+        warn(f"{finding.message}: {finding.fix}")
     # Only warnings: these files may be accessible only to the node, as systemd credentials are.
     for finding in (*check_key_files(settings), *check_certificate(settings)):
         if finding.level == "bad":
-            warn(f"{finding.about}: {finding.said}: {finding.fix}")
+            warn(f"{finding.about}: {finding.message}: {finding.fix}")
     show({"valid": True, "good": True}, as_json, "the settings are valid")
 
 
@@ -135,7 +136,7 @@ def config_reload(options: Options, as_json: bool) -> None:
     show(value, as_json, "\n".join(lines) or "nothing changed")
     warn_about_differences(value.get("differences", ()))
     if value["needs_restart"]:
-        raise Failed("some settings need a restart", 10)
+        raise Failed("some settings need a restart", ExitCode.PARTIAL)
 
 
 COMMANDS = (config,)

@@ -26,7 +26,13 @@ from hexhub.domain.sso import group_roles
 from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
 from hexhub.errors import Invalid
-from hexhub.formats.hub_config_file import AcceptedAdvisory, HubFile, Notice, Publisher, Quota
+from hexhub.formats.configuration.hub_config_file import (
+    AcceptedAdvisory,
+    HubFile,
+    Notice,
+    Publisher,
+    Quota,
+)
 from hexhub.schema import (
     PUBLIC,
     AcceptedAdvisory as AcceptedRow,
@@ -257,8 +263,8 @@ def policy_value(given: dict[str, Any]) -> dict[str, Any]:
 
 def _drop_empty(value: Any) -> Any:
     if isinstance(value, dict):
-        kept = {name: _drop_empty(item) for name, item in value.items()}
-        return {name: item for name, item in kept.items() if item not in (None, "", [], {})}
+        pruned = {name: _drop_empty(item) for name, item in value.items()}
+        return {name: item for name, item in pruned.items() if item not in (None, "", [], {})}
     return [_drop_empty(item) for item in value] if isinstance(value, list) else value
 
 

@@ -34,7 +34,7 @@ from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.sso import providers, removed_groups
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats.control_characters import has_controls
+from hexhub.formats.text.control_characters import has_controls
 from hexhub.schema import (
     FormerMember,
     GroupMapping,
@@ -218,8 +218,8 @@ def withdraw_claims(
     if lasting:
         removed_groups.add(tx, username, sorted(removed), now)
     if claimed := tx.get(UserGroups, username, OIDC):
-        kept = tuple(name for name in claimed.groups if name not in removed)
-        _store_groups(tx, username, OIDC, kept, claimed.issuer, now)
+        retained = tuple(name for name in claimed.groups if name not in removed)
+        _store_groups(tx, username, OIDC, retained, claimed.issuer, now)
 
 
 def withdraw_all(tx: Transaction, username: str, now: datetime) -> None:

@@ -11,12 +11,14 @@ from dataclasses import dataclass
 
 from hexhub.derived import shared_memory
 from hexhub.derived.change_counters import ChangeCounters
+from hexhub.formats.repository.download_events import DownloadEvent
 from hexhub.http.readers import messages
 from hexhub.http.readers.messages import (
     CacheUpdate,
     CountsRequest,
     Handover,
     ReaderCounts,
+    ReaderDownloads,
     ReaderSettings,
     Ready,
     ReturnedConnection,
@@ -37,7 +39,7 @@ class ReaderContext:
     """The main process's resources that readers use.
 
     `lease_s` returns how much longer authenticated reads may be served. `hits` receives download
-    counts. `log_level` returns the current level.
+    counts, and `downloads` the download history. `log_level` returns the current level.
     """
 
     listener: socket.socket
@@ -46,6 +48,7 @@ class ReaderContext:
     server: HttpServer
     tallies: RequestStats
     hits: Callable[[Mapping[tuple[str, ...], int]], None]
+    downloads: Callable[[list[DownloadEvent], int], None]
     lease_s: Callable[[], float]
     log_level: Callable[[], str]
     begin: ReaderSettings
@@ -86,16 +89,16 @@ class ReaderProcess:
             self.send(rules)
 
     def send_response(
-        self, kept: CachedResponse, body: Body, grant: Grant | None, memory: int = -1
+        self, response: CachedResponse, body: Body, grant: Grant | None, memory: int = -1
     ) -> None:
         """Send a response to cache. A large body is in `memory`, a descriptor the caller owns."""
         if self.draining or len(self._outbox) >= OUTBOX_MAX:
             return
         self.sync_rules()  # first, because an entry remembers the log level of its first hit
         if memory >= 0:
-            self.send(CacheUpdate(kept, grant, b"", len(body)), os.dup(memory))
+            self.send(CacheUpdate(response, grant, b"", len(body)), os.dup(memory))
         else:
-            self.send(CacheUpdate(kept, grant, bytes(body)))
+            self.send(CacheUpdate(response, grant, bytes(body)))
 
     def give_back(self, fd: int, peer: str, hit: Hit) -> bool:
         """Return a connection to the reader. The caller still owns the descriptor."""
@@ -164,8 +167,10 @@ class ReaderProcess:
                 self._about.tallies.merge(message.sums)
                 self._about.hits(message.sums.hits)
                 self.answered, self.connections = message.answered, message.connections
-                if (asked := self.answers.pop(message.number, None)) is not None:
-                    asked.set()
+                if (pending := self.answers.pop(message.number, None)) is not None:
+                    pending.set()
+            case ReaderDownloads(events, dropped):
+                self._about.downloads(events, dropped)
             case Ready():
                 self.ready.set()
         for fd in fds:

@@ -15,7 +15,7 @@ from hexhub.http.routes import Access, Routes
 from hexhub.schema import PUBLIC, ProjectLock
 from hexhub.sites.api import access, gate
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared import lock_reports, projects_json, projects_locks, projects_sbom
+from hexhub.sites.shared.projects import lock_reports, projects_json, projects_locks, projects_sbom
 
 routes = Routes(api)
 
@@ -57,8 +57,8 @@ async def index(call: Call) -> StreamResponse:
         )
         return responses.resource(call, listed)
     repository, _, package = package.rpartition("/")
-    asked = call.query.get("requirement")
-    requirement = projects.parse_requirement(asked) if asked else None
+    requirement_text = call.query.get("requirement")
+    requirement = projects.parse_requirement(requirement_text) if requirement_text else None
     found = await projects_json.find_usages(
         call.hub, [name], repository or PUBLIC, package, requirement
     )

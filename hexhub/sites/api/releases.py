@@ -14,8 +14,8 @@ from hexhub.domain.operations import upstreams
 from hexhub.domain.publishing import admission, approvals, candidates, releases, requirements
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.errors import Invalid
-from hexhub.formats.rate_limits import PUBLISH
-from hexhub.formats.tarball import Tarball
+from hexhub.formats.configuration.rate_limits import PUBLISH
+from hexhub.formats.packages.tarball import Tarball
 from hexhub.http import bodies, otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -25,7 +25,8 @@ from hexhub.sites.api import access, approvals as api_approvals, render, upstrea
 from hexhub.sites.api.packages import cache_scope
 from hexhub.sites.api.pipeline import api, known_package, repository
 from hexhub.sites.api.uploads import UploadedPackage
-from hexhub.sites.shared import attestations, secret_scanning
+from hexhub.sites.shared.content import attestations
+from hexhub.sites.shared.releases import secret_scanning
 from hexhub.storage import Spooled
 from hexhub.storage.unpacked import MANY_FILES
 
@@ -112,12 +113,14 @@ async def publish(call: Call) -> StreamResponse:
         call.actor = call.actor.acting_on(repository(call), name)
         permissions.require_verified(call.actor)
         if validation.package_name(name) not in (None, validation.RESERVED):
-            permissions.require_write(call.actor)
+            permissions.require_write(call.actor, releases=True)
             raise Invalid(
                 {"name": validation.package_name(first.metadata.get("name")) or validation.BLANK}
             )
         known = known_package(call, name)
-        permissions.require_write(call.actor, known, publishes=f"{repository(call)}/{name}")
+        permissions.require_write(
+            call.actor, known, publishes=f"{repository(call)}/{name}", releases=True
+        )
         otp.check_write(call)
         with call.hub.store.view() as view:
             permissions.require_owner(view, call.actor, repository(call), name, "maintainer")
@@ -202,17 +205,17 @@ async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.Upstr
         return admission.NO_UPSTREAM
     with hub.store.view() as view:
         new = view.get(Package, repository(call), candidate.name) is None
-        asked = {
+        dependency_names = {
             requirement.package
             for requirement in candidate.requirements
             if requirement.repository == PUBLIC
             and view.get(Package, PUBLIC, requirement.package) is None
         }
-    if not new and not asked:
+    if not new and not dependency_names:
         return admission.NO_UPSTREAM
     return admission.UpstreamLookup(
         await mirror.names.check_collision(candidate.name) if new else "none",
-        await mirror.names.missing_names(asked)
+        await mirror.names.missing_names(dependency_names)
         if hub.dependency_check == "upstream"
         else frozenset(),
     )

@@ -11,7 +11,7 @@ from cluster import ClusterError
 from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.errors import HubError, Malformed, NotFound
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
@@ -20,8 +20,10 @@ from hexhub.schema import PUBLIC, Release
 from hexhub.sites.hexdocs import access_tokens, file_responses, generated, navigation, not_found
 from hexhub.sites.hexdocs.access_tokens import SessionLoader
 from hexhub.sites.repo_mirror import SHORT_TTL_S
-from hexhub.sites.shared import docs_markdown, docs_urls, package_links, upstream_docs, visibility
-from hexhub.sites.shared.docs_urls import DocsTarget
+from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.content import docs_markdown, upstream_docs
+from hexhub.sites.shared.urls import docs_urls, package_links
+from hexhub.sites.shared.urls.docs_urls import DocsTarget
 
 ALLOW = Access("who may read the documentation")
 
@@ -38,10 +40,10 @@ def routes(recognise: SessionLoader) -> Routes:
         except (HubError, ClusterError) as error:
             return responses.error_text(call, error)
 
-    made = Routes(docs_pages)
-    made.get("/{name}", allow=ALLOW)(show)
-    made.get("/{name}/{rest*}", allow=ALLOW)(show)
-    return made
+    docs_routes = Routes(docs_pages)
+    docs_routes.get("/{name}", allow=ALLOW)(show)
+    docs_routes.get("/{name}/{rest*}", allow=ALLOW)(show)
+    return docs_routes
 
 
 def top_routes(recognise: SessionLoader) -> Routes:
@@ -50,10 +52,10 @@ def top_routes(recognise: SessionLoader) -> Routes:
     async def plain(call: Call, handler: Handler) -> StreamResponse:
         return await handler(call)
 
-    made = Routes(plain)
-    made.get("/", allow=ALLOW)(_top)
-    made.get("/robots.txt", allow=ALLOW)(_robots)
-    return made
+    docs_routes = Routes(plain)
+    docs_routes.get("/", allow=ALLOW)(_top)
+    docs_routes.get("/robots.txt", allow=ALLOW)(_robots)
+    return docs_routes
 
 
 async def _top(call: Call) -> StreamResponse:
@@ -124,8 +126,8 @@ async def _admit(
     navigation.reject_embedding(call)
     if call.session is None or not access_tokens.may_read(call, call.actor, place):
         raise NotFound
-    made = access_tokens.issue_token(call, place, call.session)
-    return navigation.send_to(call, docs_urls.page_url(call, place, made, path))
+    issued_token = access_tokens.issue_token(call, place, call.session)
+    return navigation.send_to(call, docs_urls.page_url(call, place, issued_token, path))
 
 
 def _with_trailing_slash(call: Call, path: str) -> str:

@@ -10,24 +10,16 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import BadRequest, NotFound, RemovedUpstream, TooLarge
-from hexhub.formats.rule_names import display_name
+from hexhub.formats.configuration.rule_names import display_name
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.search import Query
-from hexhub.sites.shared import (
-    availability,
-    changelogs,
-    docs_markdown,
-    file_diff,
-    git_releases,
-    lock_reports,
-    package_advisories,
-    package_paths,
-    projects_locks,
-    rule_verdicts,
-    visibility,
-)
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog import availability, git_releases, package_advisories, visibility
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
+from hexhub.sites.shared.configuration import rule_verdicts
+from hexhub.sites.shared.content import changelogs, docs_markdown, file_diff
+from hexhub.sites.shared.projects import lock_reports, projects_locks
+from hexhub.sites.shared.urls import package_paths
 
 FOUND_MAX = 20
 VERSIONS_MAX = 30
@@ -160,13 +152,13 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
 def _state(
     release: Release, verdict: Verdict, known: list[package_advisories.AdvisorySummary]
 ) -> str:
-    said = []
+    labels = []
     if verdict.refused:
-        said.append(f"refused here: {verdict.why}")
+        labels.append(f"refused here: {verdict.why}")
     if release.retirement is not None:
-        said.append(f"retired: {release.retirement.message or release.retirement.reason}")
-    said += [f"{row.id}: {row.summary}" for row in known if release.version in row.versions]
-    return f" ({'; '.join(said)})" if said else ""
+        labels.append(f"retired: {release.retirement.message or release.retirement.reason}")
+    labels += [f"{row.id}: {row.summary}" for row in known if release.version in row.versions]
+    return f" ({'; '.join(labels)})" if labels else ""
 
 
 async def explain(call: Call, given: Mapping[str, str]) -> str:
@@ -203,8 +195,8 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
     listed = [f"- {each}" for each in differing[:FILES_MAX]]
     if len(differing) > FILES_MAX:
         listed.append(f"- and {len(differing) - FILES_MAX} more")
-    told = await changelogs.render_since(call, after, packs[1], packs[0], before.version)
-    log = await docs_markdown.convert_html(call, after, str(told.html)) if told else ""
+    changelog = await changelogs.render_since(call, after, packs[1], packs[0], before.version)
+    log = await docs_markdown.convert_html(call, after, str(changelog.html)) if changelog else ""
     return "\n".join(
         [
             f"# {_name(repository, name)} {before.version} to {after.version}",

@@ -8,17 +8,19 @@ from typing import Any
 
 from cluster import Store
 from hexhub.derived import table_scans
+from hexhub.domain.catalog import advisory_import
 from hexhub.domain.publishing import import_history, imports
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Owner, Package, Release
+from hexhub.sites.operator.advisories import read_advisories
 from hexhub.sites.operator.importing import (
     import_origin,
     is_stored,
     parse_dependencies,
     target_repository,
 )
-from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
 
 LOOKUPS_AT_ONCE = 16
@@ -104,6 +106,19 @@ async def repair_dependencies(
         call.now,
     )
     return {"state": "repaired" if changed else "there"}
+
+
+@routes.post("/import/advisories", allow=WRITE)
+@Spec(
+    returns="{read: int, changed: [str], differences: {'*': str}}", query={"repository": str | None}
+)
+async def import_advisories(call: Call, *, advisories_: list[Any]) -> object:
+    """Apply OSV records to the hosted packages of a repository, and to no other package."""
+    repository, entries = target_repository(call), await read_advisories(advisories_)
+    changed, differences = await call.hub.store.transact(
+        advisory_import.apply, operator_origin(call), repository, entries, call.now
+    )
+    return {"read": len(entries), "changed": changed, "differences": differences}
 
 
 @routes.post("/import/owner/remove", allow=WRITE)

@@ -8,6 +8,7 @@ import pytest
 from cluster import Member
 from hexhub import __version__
 from hexhub.cli import doctor
+from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed
 from hexhub.cli.diagnostics import checks_cluster, checks_sso, checks_upgrade
 from hexhub.cli.framework.node import Failed, Options
@@ -108,7 +109,7 @@ async def test_an_outside_owner_is_an_action_only_at_the_full_level(node):
     ("check", "about", "error"),
     [
         ("check_withheld_names", "names", ConnectionFailed("timed out")),
-        ("check_organization_keys", "keys", Failed("no such route", doctor.NOT_FOUND)),
+        ("check_organization_keys", "keys", Failed("no such route", ExitCode.NOT_FOUND)),
     ],
 )
 async def test_an_incomplete_check_is_not_a_success(node, monkeypatch, check, about, error):
@@ -171,14 +172,14 @@ def test_the_migration_names_the_members_that_it_waits_for(stored, other, level,
     migration = cluster_version.describe_migration(stored, [member("a", 4), other])
     found = checks_upgrade.check_schema({"schema": stored, "quorum": True, "migration": migration})
     assert found.level == level
-    assert expected in found.said
+    assert expected in found.message
 
 
 def test_an_unknown_migration_is_not_a_success_and_promises_no_downgrade():
     pending = cluster_version.describe_migration(3, [member("a", 4), member("b", 3)])
     for state in ({}, {"schema": 4}, {"schema": 3, "quorum": False, "migration": pending}):
         found = checks_upgrade.check_schema(state)
-        assert (found.level, "downgraded" in found.said) == ("note", False)
+        assert (found.level, "downgraded" in found.message) == ("note", False)
 
 
 @pytest.mark.parametrize("inactive", [{"former_member": True}, {"suspended": "a copy is running"}])

@@ -83,6 +83,7 @@ URLS = {
         "/search.json?q=zzmembernam",
         "/search.json?q=zzhostednam",
     ],
+    "/dashboard/downloads": ["/dashboard/downloads", "/dashboard/downloads?export=csv"],
     "/setup": ["/setup", "/setup?repository=acme"],
     "/orgs/{name}": [
         f"/orgs/acme?show={tab}" for tab in ("packages", "members", "keys", "policies", "audit")
@@ -109,6 +110,7 @@ NEED_PREPARATION = {
     # Administration
     *("/admin/jobs/{id}", "/admin/jobs/{id}/live", "/api/admin/backups"),
     *("/api/admin/jobs/{id}", "/api/admin/jobs/{id}/result", "/api/admin/sources/bytes"),
+    *("/api/admin/package-export/releases", "/api/admin/package-export/object"),
 }
 """GET routes that have nothing to return on this hub. A step prepares and requests each."""
 
@@ -146,10 +148,15 @@ async def planted(folder, **settings):
 
 
 async def other_outsiders(world):
-    """The matrix has these kinds of credentials only for members."""
+    """The matrix has these kinds of credentials only for callers who may read `sec`."""
     key = await world.key("stranger", "api", "repositories")
     organization = await world.hub.key("other", "api", "repositories", organization=True)
+    await world.boss("POST", "/api/repos/acme/publish", data=package("granted"))
+    restricted = await world.key("boss", "fetch:acme/granted")
     credentials = {
+        "key for another package": restricted,
+        "token for another package": f"Bearer {await world.exchange(restricted, 'repositories')}",
+        "publish-only key": await world.key("stranger", "releases", "repositories"),
         "MCP key": await world.key("stranger", "mcp"),
         "token": f"Bearer {await world.exchange(key, 'api repositories')}",
         "password": world.hub.basic("stranger", PASSWORD).authorization,

@@ -15,7 +15,7 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Job
-from hexhub.sites.shared import task_status
+from hexhub.sites.shared.operations import task_status
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.formatting import pluralize, size
@@ -72,8 +72,8 @@ async def stream_progress(call: Call) -> StreamResponse:
                 except NotFound:
                     return
             values = describe_job(job, hub.now())
-            told = {name: values[name] for name in ("progress", "failed", "share", "ended")}
-            yield b"data: " + msgspec.json.encode(told) + b"\n\n"
+            update = {name: values[name] for name in ("progress", "failed", "share", "ended")}
+            yield b"data: " + msgspec.json.encode(update) + b"\n\n"
             if values["ended"]:
                 return
             await asyncio.sleep(TICK_S)

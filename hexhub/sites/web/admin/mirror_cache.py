@@ -11,7 +11,7 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.core import audit
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound
-from hexhub.formats.version import Version
+from hexhub.formats.packages.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
@@ -224,7 +224,7 @@ async def _start_job(call: Call, kind: str, names: list[str], work: Work) -> Str
             "result.html",
             status=422,
             title="No packages selected",
-            said="Select at least one package and try again.",
+            message="Select at least one package and try again.",
             back="/admin/kept",
         )
     about = (

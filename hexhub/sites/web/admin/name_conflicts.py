@@ -11,7 +11,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, ReservedName
-from hexhub.sites.shared import name_changes
+from hexhub.sites.shared.configuration import name_changes
 from hexhub.sites.web.admin import pipeline, quotas
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -33,7 +33,9 @@ def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response
             status=422 if errors else 200,
             clashes=clashes,
             sources={each.name: call.hub.source_of(PUBLIC, each.name).value for each in clashes},
-            kept={each.name for each in clashes if view.get(CachedFile, f"packages/{each.name}")},
+            cached_names={
+                each.name for each in clashes if view.get(CachedFile, f"packages/{each.name}")
+            },
             allowed=list(view.scan(AllowedName)),
             reserved=list(view.scan(ReservedName)),
             errors=errors,

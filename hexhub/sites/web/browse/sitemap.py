@@ -22,7 +22,7 @@ from hexhub.http.conditional import is_fresh
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 from hexhub.sites.web.common import pages
 
 routes = Routes(pages.web)
@@ -45,7 +45,7 @@ async def sitemap(call: Call) -> StreamResponse:
     """Serve the sitemap, or for a large hub an index of files at `?part=N`."""
     lists = VisibleLists(call, [PUBLIC])
     found = await lists.packages(Query(), "updated_at")
-    cache = call.hub.search.packages.made
+    cache = call.hub.search.packages.derived_values
     key = f"sitemap {bool(lists.repositories)}"
     making = cache.get(key)
     if making is None:

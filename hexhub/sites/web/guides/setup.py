@@ -13,12 +13,12 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.accounts import viewers
 from hexhub.domain.auth import keys
 from hexhub.errors import Invalid, NotFound
-from hexhub.formats import key_presets
+from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Membership, Release
-from hexhub.sites.shared import git_releases, visibility
+from hexhub.sites.shared.catalog import git_releases, visibility
 from hexhub.sites.web.common import api_key_forms, form_errors, form_state, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
@@ -72,11 +72,11 @@ async def generate_key(call: Call) -> StreamResponse:
     repository = _repository(call)
     release = await _gleam_release(call, repository)
     try:
-        made = await _create_key(call, repository)
+        created = await _create_key(call, repository)
     except Invalid as error:
         errors = form_errors.field_messages(error.errors, name="preset", resource="preset")
         return await _page(call, repository, release, errors=errors)
-    return await _page(call, repository, release, made)
+    return await _page(call, repository, release, created)
 
 
 async def _create_key(call: Call, repository: str) -> GeneratedKey:
@@ -91,7 +91,7 @@ async def _create_key(call: Call, repository: str) -> GeneratedKey:
             f"user:{require_session(call)[0].username}",
             f"setup {call.now:%Y-%m-%d %H:%M:%S}",
             api_key_forms.preset_permissions(call, preset, organization),
-            call.now + (PUBLISH_KEY_LIFETIME if preset == key_presets.PUBLISH else KEY_LIFETIME),
+            call.now + (PUBLISH_KEY_LIFETIME if preset in key_presets.PUBLISHING else KEY_LIFETIME),
             hub.secret_hash(secret),
             call.now,
         )
@@ -101,10 +101,10 @@ async def _create_key(call: Call, repository: str) -> GeneratedKey:
 def _presets(hub: Hub, repository: str) -> tuple[str, ...]:
     """Return the presets that have a use in the repository's snippets."""
     if repository != PUBLIC:
-        return key_presets.PERSONAL
+        return (key_presets.FETCH, *key_presets.PUBLISHING, key_presets.PROJECT)
     if hub.anonymous.reads_hosted:
-        return (key_presets.PUBLISH,)
-    return (key_presets.FETCH, key_presets.PUBLISH)
+        return key_presets.PUBLISHING
+    return (key_presets.FETCH, *key_presets.PUBLISHING)
 
 
 def _with_key(target: Target, key: GeneratedKey | None) -> Target:
@@ -112,7 +112,9 @@ def _with_key(target: Target, key: GeneratedKey | None) -> Target:
     if key is None or key.preset == key_presets.PROJECT:
         return target
     target = replace(target, read_key=key.secret)
-    return replace(target, publish_key=key.secret) if key.preset == key_presets.PUBLISH else target
+    return (
+        replace(target, publish_key=key.secret) if key.preset in key_presets.PUBLISHING else target
+    )
 
 
 def default_organization(call: Call) -> str | None:
@@ -167,7 +169,7 @@ async def _page(
     call: Call,
     repository: str,
     release: Release | None,
-    made: GeneratedKey | None = None,
+    created: GeneratedKey | None = None,
     errors: Mapping[str, str] = form_errors.NONE,
 ) -> StreamResponse:
     hub, found = call.hub, _organizations(call)
@@ -176,7 +178,7 @@ async def _page(
         choices.append(repository)
     entries = await git_releases.gleam_dependencies(call, release) if release else None
     others = other_organizations(call, repository)
-    target = _with_key(setup_snippets.target_of(hub, repository, others), made)
+    target = _with_key(setup_snippets.target_of(hub, repository, others), created)
     return pages.page(
         "guides/setup.html",
         status=422 if errors else 200,
@@ -193,7 +195,7 @@ async def _page(
         release=release,
         presets=api_key_forms.preset_options(_presets(hub, repository)),
         errors=errors,
-        made=made,
+        created=created,
         once=hub.new_token(),
         public=PUBLIC,
     )

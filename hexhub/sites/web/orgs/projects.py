@@ -12,7 +12,7 @@ from hexhub.errors import BadRequest, Errors, Invalid, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, ProjectFindings, ProjectLock
-from hexhub.sites.shared import lock_reports, projects_json, projects_locks, projects_sbom
+from hexhub.sites.shared.projects import lock_reports, projects_json, projects_locks, projects_sbom
 from hexhub.sites.web.common import chart, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     SIGNED_IN,
@@ -109,17 +109,19 @@ async def _index(
     call: Call, names: list[str], one: str | None, errors: Errors | None = None
 ) -> Response:
     """List projects by severity, or those that use the package in `?package=`."""
-    package, asked = (str(call.query.get(each, "")).strip() for each in ("package", "versions"))
-    found, wrong = None, None
+    package, requirement_text = (
+        str(call.query.get(each, "")).strip() for each in ("package", "versions")
+    )
+    found, error_message = None, None
     if package:
         repository, _, name = package.lower().rpartition("/")
         try:
-            requirement = projects.parse_requirement(asked) if asked else None
+            requirement = projects.parse_requirement(requirement_text) if requirement_text else None
             found = await projects_json.find_usages(
                 call.hub, names, repository or PUBLIC, name, requirement
             )
         except Invalid as error:
-            wrong = str(error.errors["requirement"])
+            error_message = str(error.errors["requirement"])
     head: dict[str, Any] = {"organization": None}
     if one is not None:
         with call.hub.store.view() as view:
@@ -145,9 +147,9 @@ async def _index(
             )
         ],
         package=package,
-        versions=asked,
+        versions=requirement_text,
         found=found,
-        wrong=wrong,
+        error_message=error_message,
         levels=projects_json.LEVELS,
     )
 

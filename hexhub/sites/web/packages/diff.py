@@ -11,12 +11,14 @@ from urllib.parse import urlencode
 from aiohttp.web import StreamResponse
 
 from hexhub.errors import NotFound
-from hexhub.formats.version import sort_key
+from hexhub.formats.packages.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.shared import availability, changelogs, file_diff, package_paths, visibility
-from hexhub.sites.shared.url_quoting import quote_segment
+from hexhub.sites.shared.catalog import availability, visibility
+from hexhub.sites.shared.content import changelogs, file_diff
+from hexhub.sites.shared.urls import package_paths
+from hexhub.sites.shared.urls.url_quoting import quote_segment
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import file_tree
 from hexhub.storage.unpacked import Pack
@@ -142,10 +144,10 @@ async def diff_context(
             differing = await asyncio.to_thread(file_tree.filter_paths, differing, options.find)
         elif old:
             news = await changelogs.render_since(call, release, after, before, old)
-        told = changelogs.find_path(after) if news else None
+        changelog_path = changelogs.find_path(after) if news else None
         some = differing[:FILES_MAX]
         changed = await file_diff.compare(
-            call, account, before, after, some, told, ignore_whitespace=ignore
+            call, account, before, after, some, changelog_path, ignore_whitespace=ignore
         )
     return {
         "count": len(differing),

@@ -15,7 +15,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.schema import Organization
-from hexhub.sites.shared import package_paths
+from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import (
     form_errors,
     lockouts,
@@ -197,8 +197,8 @@ async def _render_errors(call: Call, error: Invalid, *fields: str) -> StreamResp
         call,
         *_package_key(call),
         tab="manage",
-        wrong=" ".join(said for name, said in found.items() if name not in fields),
-        errors={name: said for name, said in found.items() if name in fields},
+        error_message=" ".join(message for name, message in found.items() if name not in fields),
+        errors={name: message for name, message in found.items() if name in fields},
     )
     response.set_status(422)
     return response

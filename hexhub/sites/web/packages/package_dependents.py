@@ -12,8 +12,8 @@ from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Requirement
 from hexhub.search import PackageSummary, Query
-from hexhub.sites.shared import projects_json
-from hexhub.sites.shared.visible_lists import VisibleLists
+from hexhub.sites.shared.catalog.visible_lists import VisibleLists
+from hexhub.sites.shared.projects import projects_json
 
 if TYPE_CHECKING:
     from cluster import View
@@ -67,5 +67,7 @@ def _requirement(
 ) -> Requirement | None:
     newest = each.stable or each.latest
     release = packages.get_visible_release(view, call.viewer, *each.key, newest) if newest else None
-    asked = release.requirements if release else ()
-    return next((one for one in asked if (one.repository, one.package) == (repository, name)), None)
+    requirements = release.requirements if release else ()
+    return next(
+        (one for one in requirements if (one.repository, one.package) == (repository, name)), None
+    )

@@ -12,7 +12,7 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import permissions, scopes
 from hexhub.domain.auth import keys, oauth_clients, tokens
 from hexhub.errors import Errors, Invalid
-from hexhub.formats import key_presets
+from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import KeyUse, Membership, Owner, Token
@@ -46,7 +46,7 @@ async def index(call: Call) -> StreamResponse:
 
 
 async def _page(
-    call: Call, errors: Errors, *, status: int = 200, made: object = None
+    call: Call, errors: Errors, *, status: int = 200, created: object = None
 ) -> StreamResponse:
     store, user = call.hub.store, require_session(call)[0]
     owner = f"user:{user.username}"
@@ -62,7 +62,11 @@ async def _page(
             for token, key in valid
         ]
         packages = _owned_packages(view, call.actor)
-    presets = [each for each in key_presets.PERSONAL if memberships or each != key_presets.PROJECT]
+    presets = [
+        each
+        for each in key_presets.PERSONAL
+        if memberships or each not in key_presets.NEED_ORGANIZATION
+    ]
     return await pages.long_page(
         "user/dashboard_keys.html",
         status=status,
@@ -74,7 +78,7 @@ async def _page(
         presets=[*api_key_forms.preset_options(presets), (CUSTOM, "Custom permissions")],
         packages=packages,
         errors=form_errors.field_messages(errors, resource="permissions", domain="permissions"),
-        made=made,
+        created=created,
         may_set_up=user.admin,
         in_use=api_key_forms.format_usage(live, uses, call.now),
         once=call.hub.new_token(),
@@ -99,7 +103,7 @@ async def create(call: Call) -> StreamResponse:
     try:
         secret, key = api_key_forms.idempotent_secret(call)
         if key is None:
-            made = await hub.store.transact(
+            new_key = await hub.store.transact(
                 keys.create,
                 call.origin,
                 f"user:{require_session(call)[0].username}",
@@ -110,10 +114,10 @@ async def create(call: Call) -> StreamResponse:
                 call.now,
                 in_browser=True,
             )
-            key = made
+            key = new_key
     except Invalid as error:
         return await _page(call, error.errors, status=422)
-    return await _page(call, {}, made={"name": key.name, "secret": secret})
+    return await _page(call, {}, created=await api_key_forms.describe_created(call, key, secret))
 
 
 def _permissions(call: Call) -> list[dict[str, str | None]]:

@@ -281,6 +281,7 @@ topics:
     history, activity, compliance, auditor, SOC 2, ISO 27001, SIEM, Splunk, export, CSV,
     tamper evident, hash chain, log retention, forward logs, track changes, security events, SOC2,
     HIPAA, audit
+  download-history: who downloaded, who fetched, downloads by key, downloads by user, forensics
   cli: command line, commands, flags, exit codes, man page
   clients: >-
     configure mix, point mix at the hub, add repository, mix hex.repo add,
@@ -349,6 +350,7 @@ topics:
     patched package, faster builds, without internet, bandwidth, verify upstream packages,
     purge cache, install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
     mirror all of hex.pm, asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
+  air-gap: air gap, offline hub, sneakernet, isolated network
   allowed-sources: >-
     GitHub dependency, heroicons, daisyui, precompiled NIF, rustler, esbuild, tailwind, bun,
     dart_sass, Phoenix assets, insteadOf, force push, deleted repository
@@ -467,10 +469,12 @@ topics:
     OpenShift, IRSA, persistent volume, storage class, kubelet, CrashLoopBackOff, helm install
   operations/leaked-credentials: >-
     leaked API key, compromised account, committed key, incident response, revoke, attacker,
-    key in Git, key in a public repository, key in logs, stolen laptop
+    key in Git, key in a public repository, key in logs, stolen laptop, malicious release
   operations/load-balancers: >-
     HAProxy, nginx, Caddy, sticky sessions, health checks, 502 bad gateway, 504 gateway timeout,
     could not resolve address, host not found in upstream
+  operations/package-export: >-
+    static registry, leave HexHub, uninstall, vendor lock-in, exit strategy, take packages with us
   operations/migration: >-
     import packages, existing packages, bulk import, hex.pm organization, Artifactory, Nexus,
     Cloudsmith, JFrog, mini_repo, MiniRepo, Gemfury, mix hex.registry build, static registry,
