@@ -105,7 +105,8 @@ class MessageFilter:
         return first
 
     def _on_append_entries(self, member: str, message: Message) -> None:
-        if self._raft.installing:
+        # A chunk must reach `Snapshots` even now, which otherwise leaves its sender waiting.
+        if self._raft.installing and message.get("serialized") is None:
             self._heartbeat_only(member, message["term"])
         elif "prevLogIdx" in message:
             self._append_new_entries(member, message)

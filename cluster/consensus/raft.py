@@ -447,7 +447,7 @@ class Raft:
         kind = message["type"]
         if self.suspended or not self.divergence.incoming(member, message):
             return
-        if kind == "request_vote" and (self.abstains or self._was_removed(member)):
+        if kind == "request_vote" and (self.abstains or self._is_disruptive(member)):
             return
         accepted = FROM_REPLICAS if member in self.replicas else FROM_ANYONE
         if member not in self.others and kind not in accepted:
@@ -548,11 +548,14 @@ class Raft:
             self._on_members(change)
         return None
 
-    def _was_removed(self, member: str) -> bool:
-        """Whether a member's removal is committed.
+    def _is_disruptive(self, member: str) -> bool:
+        """Whether a vote request is from a removed member, or from a non-voter despite a leader.
 
-        Its own log may lack that entry, so two such members give each other their pre-votes.
+        Two former voters whose logs lack that change give each other their pre-votes. Without a
+        leader, the candidate may instead be a new voter that our own log lacks.
         """
+        if member not in self.others and self.peers.quorum():
+            return True
         return member in self.journal.configuration_at(self.applied).removed
 
     def _create_connections(self) -> RaftConnections:

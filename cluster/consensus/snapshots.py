@@ -388,7 +388,7 @@ class Snapshots:
             self._receiving, self._sender_waits = None, True
         elif receiving is not None and receiving.obsolete_at <= self._state.applied[0]:
             self._abort_receiving()
-        if not self._sender_waits:
+        if not self._sender_waits or self._installing:
             self._restart_at = None
         elif self._restart_at is None:
             self._restart_at = now + RETRY_TRANSFER_SECONDS

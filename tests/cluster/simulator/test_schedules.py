@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 from cluster import DiskFull
-from cluster.configuration import ADD, REMOVE, MemberChange, name_of
+from cluster.configuration import ADD, ADD_REPLICA, EXPIRE, REMOVE, MemberChange, name_of
 from cluster.consensus import messages, snapshots
 from tests.cluster.simulator.disk import MemoryGeneration, MemoryLog, MemoryState
 from tests.cluster.simulator.parameters import Parameters
@@ -90,6 +90,21 @@ def test_a_transfer_that_the_receiver_never_saw_is_repeated(world, behind):
     with mock.patch.object(receiver, "setTransmissionData", return_value=False):
         wait(world, 0.5)
     require_convergence(world, snapshots.STALLED_TRANSFER_SECONDS + 2)
+
+
+def test_a_transfer_that_begins_during_an_installation_is_repeated_promptly(world, behind):
+    leader, follower, _ = behind
+    world.start(follower)
+    receiver, term = world.running[follower].snapshots, world.leader().term
+    with mock.patch.object(receiver, "pop_received", return_value=None):  # a slow disk
+        world.run_until(lambda: receiver.installing, 2, "no installation")
+        write(world, leader, 20)
+        take_snapshots(world, leader)
+        reject_late(world, follower, leader)
+        wait(world, snapshots.RETRY_TRANSFER_SECONDS + 1)
+        assert world.leader().snapshots.recipients == {follower}
+    require_convergence(world, snapshots.RETRY_TRANSFER_SECONDS + 3)
+    assert world.leader().term == term
 
 
 def test_an_outdated_snapshot_is_received_completely_and_then_deleted(world, ids):
@@ -331,6 +346,19 @@ def test_removed_voters_that_keep_running_do_not_depose_the_leader(world, ids):
     for member in ids[1:]:
         leader.change(MemberChange(REMOVE, member, "", 0), lambda done: None)
         wait(world, 0.2)
+    world.run_until(lambda: world.running[ids[1]].term > term + 1, 5, "no campaign")
+    assert leader.term == term
+
+
+def test_expired_members_that_missed_their_demotion_do_not_depose_the_leader(world, ids):
+    leader, term = world.leader(), world.leader().term
+    for kind in (ADD_REPLICA, EXPIRE):
+        for member in ids[1:]:
+            world.network.isolate(member)
+            leader.change(MemberChange(kind, member, "", 0), lambda done: None)
+            wait(world, 0.2)
+    assert leader.configuration.expired == set(ids[1:])
+    world.network.repair()
     world.run_until(lambda: world.running[ids[1]].term > term + 1, 5, "no campaign")
     assert leader.term == term
 
