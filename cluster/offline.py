@@ -14,7 +14,8 @@ from cluster.membership.connection_manager import ADDRESSES, AddressBook
 from cluster.plan import Plan, plan as build_plan
 from cluster.settings import NodeSettings
 from cluster.storage.environment import DATA
-from cluster.storage.state import State
+from cluster.storage.rows import RowReader
+from cluster.storage.state import State, open_stopped
 from cluster.table import Schema
 from cluster.transport.handshake import Address
 from cluster.view import View
@@ -72,6 +73,17 @@ def view_on_disk(settings: NodeSettings, schema: Schema) -> Iterator[View]:
         with closing(opened), View(opened.state.read, schema) as view:
             check_schema_supported(view.schema_number, schema)
             yield view
+
+
+@contextmanager
+def view_unchanged(directory: Path, schema: Schema) -> Iterator[View]:
+    """Like `view_on_disk`, but writes nothing. After a crash, the last writes may be missing."""
+    with (
+        hold_lock(directory),
+        closing(open_stopped(directory / recovery.STATE)) as env,
+        View(lambda: RowReader(env), schema) as view,
+    ):
+        yield view
 
 
 def addresses_on_disk(directory: Path) -> dict[str, Address]:

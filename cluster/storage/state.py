@@ -6,7 +6,7 @@ import os
 import threading
 import zlib
 from collections.abc import Callable, Iterable
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -324,26 +324,24 @@ class StateSummary(NamedTuple):
     bytes: int
 
 
-def read_state(path: Path) -> StateSummary:
-    """Describe the rows of a stopped member without changing anything.
-
-    Raises Damaged when there are none.
-    """
+def open_stopped(path: Path) -> Environment:
+    """Open the rows of a stopped member without changing anything. Raises Damaged."""
     name = _current(path)
     if name is None or not (path / name / DATA).exists():
         raise Damaged(f"there are no rows in {path}")
     _check_closed_state(path / name)
-    env = Environment(path / name, STATE_SPACES, map_size=0)
-    try:
-        with env.reading() as txn:
-            rows = RowWriter(txn, env)
-            applied, entry_version = (
-                state_machine.applied(rows)[0],
-                state_machine.entry_version_of(rows),
-            )
-            return StateSummary(applied, entry_version, *state_machine.schema_of(rows), env.size())
-    finally:
-        env.close()
+    return Environment(path / name, STATE_SPACES, map_size=0)
+
+
+def read_state(path: Path) -> StateSummary:
+    """Describe the rows of a stopped member. Raises Damaged."""
+    with closing(open_stopped(path)) as env, env.reading() as txn:
+        rows = RowWriter(txn, env)
+        applied, entry_version = (
+            state_machine.applied(rows)[0],
+            state_machine.entry_version_of(rows),
+        )
+        return StateSummary(applied, entry_version, *state_machine.schema_of(rows), env.size())
 
 
 def build_state(
