@@ -23,12 +23,12 @@ import zlib
 from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Iterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 from datetime import timedelta
 from itertools import islice
 from pathlib import Path
-from unittest.mock import AsyncMock, patch
+from unittest.mock import patch
 
 import msgspec
 from aiohttp import ClientSession, web
@@ -165,7 +165,7 @@ async def measure(work: Awaitable[object], endpoint: str, baseline_mb: int) -> l
 @asynccontextmanager
 async def open_hub(folder: Path, settings: dict[str, str]) -> AsyncIterator[Hub]:
     """Open a hub without background tasks, whose CPU time would be counted."""
-    with patch.object(TaskRunner, "run", AsyncMock()):
+    with patch.object(TaskRunner, "running", return_value=nullcontext()):
         async with app.open_hub(config.load(settings, checkout=folder)) as hub:
             yield hub
 

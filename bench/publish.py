@@ -123,17 +123,17 @@ def measure(members: list[BenchNode], publishers: int, seconds: float) -> Figure
     alone, _ = run_publishers(ports[:1], key, 1, 2.0, "alone")
     run_publishers(ports, key, publishers, 1.0, "warm")
     before = sum(member.cpu_s() for member in members)
-    said, _ = run_publishers(ports, key, publishers, seconds, "many")
+    result, _ = run_publishers(ports, key, publishers, seconds, "many")
     cpu = sum(member.cpu_s() for member in members) - before
-    quantiles = statistics.quantiles(said.took, n=100)
+    quantiles = statistics.quantiles(result.took, n=100)
     return Figures(
         nodes=len(members),
-        rate=len(said.took) / said.seconds,
-        median_ms=statistics.median(said.took) * 1000,
+        rate=len(result.took) / result.seconds,
+        median_ms=statistics.median(result.took) * 1000,
         p99_ms=quantiles[98] * 1000,
         alone_ms=statistics.median(alone.took) * 1000,
-        node_cpu=cpu / said.seconds,
-        client_cpu=said.cpu / said.seconds,
+        node_cpu=cpu / result.seconds,
+        client_cpu=result.cpu / result.seconds,
     )
 
 
@@ -201,8 +201,8 @@ def main() -> None:
     given = parser.parse_args()
     if given.as_publishers:
         key, tag = given.as_publishers
-        said = asyncio.run(_publish(given.ports, key, given.publishers, given.seconds, tag))
-        sys.stdout.buffer.write(msgspec.json.encode(said))
+        result = asyncio.run(_publish(given.ports, key, given.publishers, given.seconds, tag))
+        sys.stdout.buffer.write(msgspec.json.encode(result))
         return
     found = []
     with tempfile.TemporaryDirectory(prefix="hexhub-bench-") as name:

@@ -55,7 +55,7 @@ class Probe:
                 self.took.append(connection.timed(path)[0])
 
     @property
-    def said(self) -> str:
+    def summary(self) -> str:
         """Median, 99th percentile and longest wait."""
         quantiles = statistics.quantiles(self.took, n=100)
         return (
@@ -119,7 +119,7 @@ def after_start(folder: Path, name: str, *, kill: bool = False) -> dict[str, str
             for what, (path, accept) in FIRSTS.items():
                 connection.timed(path.format(name=name), accept)
                 found[what] = f"{time.monotonic() - member.started:.2f} s"
-        found["latency of other requests"] = probe.said
+        found["latency of other requests"] = probe.summary
         found["CPU time"] = f"{member.cpu_s():.1f} s"
         found["memory with all lists"] = remember(member)
         if kill:

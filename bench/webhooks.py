@@ -131,8 +131,8 @@ def measure(member: BenchNode, seconds: float, tag: str, into: Figures) -> None:
     """Publish for a fixed time while measuring /health latency."""
     key = member.key()
     with Probe(member.port, "/health") as probe:
-        said, _ = publish.run_publishers([member.port], key, PUBLISHERS, seconds, tag)
-    into.rates.append(len(said.took) / said.seconds)
+        result, _ = publish.run_publishers([member.port], key, PUBLISHERS, seconds, tag)
+    into.rates.append(len(result.took) / result.seconds)
     into.health += probe.took
 
 
