@@ -178,10 +178,10 @@ def test_installation_restore_and_scaling(operator):
         assert operator.get(pod, "/public_key") is None
     restore, start, take_over = section("Restore a backup")
     url = "s3://hexhub-backups/production"
-    wrong = "/backups,restore.passphraseFile=/run/secrets/hexhub/secret_key_base"
+    wrong = "/backups,restore.passphraseFile=/run/secrets/hexhub/misspelled"
     output = operator.shell(restore.replace(url, wrong))
     assert "Failed" in output.splitlines()
-    assert "passphrase" in output
+    assert "misspelled" in output
     output = operator.shell(restore.replace(url, "/backups"))
     assert "Complete" in output.splitlines(), output
     for block in (start, take_over):
