@@ -13,6 +13,7 @@ from hexhub.cli.framework.commands import EXIT_CODES, SECTIONS
 from hexhub.cli.framework.examples import EXAMPLE_ARGUMENTS, examples_for
 from hexhub.cli.framework.groups import ALIASES, CommandGroup, help_paragraphs
 from tests.hexhub.cli.commands import operated, run
+from tests.hexhub.packages import package
 
 REFERENCE = Path(__file__).resolve().parents[3] / "docs/cli.md"
 
@@ -83,8 +84,10 @@ async def test_examples_run_against_a_hub(tmp_path):
         "org member remove, org delete"
     )
     async with operated(tmp_path) as node:
-        await node.hub.user("nora")
+        nora = await node.hub.user("nora")
         for path in paths.split(", "):
+            if path == "org publishing":  # a later example names this package
+                assert (await nora.publish(package("core"), repository="acme")).status == 201
             for line in examples_for(path):
                 output = await node(*shlex.split(line)[1:])
                 assert output.code == 0, (line, output.err)
