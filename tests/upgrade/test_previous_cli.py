@@ -1,0 +1,71 @@
+"""The previous release's CLI gets the same exit codes from a new node's control socket."""
+
+import json
+import sys
+
+from tests.hexhub.packages import package
+from tests.support.node import ROOT, RunningNode, run
+from tests.upgrade import releases
+
+# The commands come from that release's own tree and examples.
+RUN_COMMANDS = """
+import json, shlex
+import click
+from click.testing import CliRunner
+from hexhub.cli import hexhub
+from hexhub.cli.common.failures import Failed
+from hexhub.cli.framework.examples import examples_for
+
+CHANGING = "org key client issuer publisher network notice package quota retention rules sso".split()
+READING = {"list", "show", "status", "export", "doctor", "allowed", "reserved", "staged", "clashes"}
+
+def paths(group):
+    context = click.Context(group)
+    for name in group.list_commands(context):
+        command = group.get_command(context, name)
+        yield from ([name, *rest] for rest in (paths(command) if isinstance(command, click.Group) else [[]]))
+
+every = list(paths(hexhub))
+changes = [
+    shlex.split(line)[1:]
+    for path in every
+    if path[0] in CHANGING and path[-1] not in ("delete", "scan")
+    for line in examples_for(" ".join(path))
+]
+reads = [[*path, *option] for path in every if path[-1] in READING for option in ([], ["--json"])]
+codes = {}
+for words in changes + reads:
+    try:
+        result = CliRunner().invoke(hexhub, words, catch_exceptions=False)
+    except Failed as error:
+        result = error
+    codes[" ".join(words)] = result.exit_code
+print(json.dumps(codes))
+"""
+
+
+def exit_codes(folder, node_code, cli_code):
+    folder.mkdir()
+    node = RunningNode(folder, {}, node_code)
+    try:
+        node.create_user("mara")
+        node.create_user("nora")
+        node.command("org", "create", "acme", "--admin", "mara")
+        key = node.create_key("mara", "api")
+        for version in ("1.0.0", "1.2.0"):
+            assert node.publish(package("core", version), key, "acme").status == 201
+        if node_code == ROOT:  # a permission that the CLI does not know
+            node.command("key", "create", "new", "--org", "acme", "--preset", "publish-only")
+        done = run([sys.executable, "-c", RUN_COMMANDS], cwd=cli_code, environment=node.environment)
+        assert done.code == 0, done.text
+        return json.loads(done.stdout.splitlines()[-1])
+    finally:
+        assert node.stop() == 0
+
+
+def test_the_exit_codes_are_those_of_its_own_node(tmp_path):
+    previous = releases.check_out(releases.PREVIOUS)
+    expected = exit_codes(tmp_path / "old", previous, previous)
+    assert expected["export --json"] == 0
+    assert list(expected.values()).count(0) > 60
+    assert exit_codes(tmp_path / "new", ROOT, previous) == expected
