@@ -31,6 +31,7 @@ _SPECIFIERS = {
 _BOM = "\ufeff"
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _QUOTED = re.compile(r"""[ \t]*(?:'([^']*)'|"((?:[^"\\]|\\.)*)")""", re.DOTALL)
+_INLINE_COMMENT = re.compile(r"""^[ \t]*(\w+)[ \t]*=(?:[^'"\n]|'[^']*'|"[^"]*")*[ \t]#""", re.M)
 _UNQUOTED = re.compile(r"(?:[^\\\n]|\\.)*", re.DOTALL)
 
 
@@ -43,6 +44,8 @@ class Service:
     problem: str | None
     ignored: tuple[tuple[str, str], ...] = ()
     """The problem and the fix for each line of an environment file that has no effect."""
+    inline_comments: tuple[str, ...] = ()
+    """The name and file of each variable whose value seems to end with a comment."""
 
     @property
     def data_dir(self) -> Path | None:
@@ -65,6 +68,7 @@ def read_service() -> Service:
     options: dict[str, Variable] = {}
     files: list[str] = []
     ignored: list[tuple[str, str]] = []
+    comments: list[str] = []
     user, directory, problem = "root", Path("/"), None
     try:
         directives = list(_directives())
@@ -97,9 +101,11 @@ def read_service() -> Service:
             assigned, fixes = parse_environment(content)
             variables |= {name: Variable(value, f"file {path}") for name, value in assigned.items()}
             ignored += [(f"systemd ignores line {n} of {path}", fix) for n, fix in fixes.items()]
+            comments += [f"{name} in {path}" for name in _INLINE_COMMENT.findall(content)]
     environ = {name: variable.value for name, variable in variables.items()}
     home = home_from_environment({"HOME": os.path.expanduser(f"~{user}")} | environ)
-    return Service(Launch(variables | options, directory, home), user, problem, tuple(ignored))
+    launch = Launch(variables | options, directory, home)
+    return Service(launch, user, problem, tuple(ignored), tuple(comments))
 
 
 def _default_directives() -> list[tuple[str, str, str]]:

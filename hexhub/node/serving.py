@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import resource
 import select
 import signal
 import socket
@@ -33,6 +32,7 @@ from hexhub.http.server import HttpServer
 from hexhub.http.tls import Certificates
 from hexhub.hub import Hub
 from hexhub.local import control_socket, nodes
+from hexhub.local.file_limit import raise_file_limit
 from hexhub.local.mounts import network_file_system
 from hexhub.metrics.history import sample
 from hexhub.metrics.page import Metrics
@@ -63,13 +63,6 @@ POLL_INTERVAL_S = 0.1
 POLLS_MAX = 10
 
 
-def _allow_descriptors() -> None:
-    """Raise the soft file descriptor limit to the hard limit."""
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with suppress(OSError, ValueError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-
-
 async def serve(
     config: Config,
     log: structlog.typing.FilteringBoundLogger,
@@ -90,7 +83,7 @@ async def serve(
         )
         again = partial(_keeping_port, again, config.cluster_port, free.cluster_port)
         config = free
-    _allow_descriptors()
+    raise_file_limit()
     sock = bind(config.host, config.port)
     async with AsyncExitStack() as stack:
         stack.callback(sock.close)

@@ -18,6 +18,7 @@ from hexhub.config.launch import Launch
 from hexhub.config.loading import settings_files_of
 from hexhub.config.sources import find, find_misspelled, read_sources
 from hexhub.errors import CannotStart, Malformed
+from hexhub.local.file_limit import raise_file_limit
 from hexhub.local.mounts import network_file_system
 from hexhub.storage.s3_client import check_extra
 
@@ -83,6 +84,10 @@ def check_files_and_variables(node: LocalNode) -> Iterator[Finding]:
         yield Finding("permissions", "bad", problem, fix)
     for problem, fix in node.ignored_lines:
         yield Finding("settings", "note", problem, fix, "ignored_settings")
+    for place in node.service.inline_comments if node.service else ():
+        problem = f"systemd reads the comment after {place} as part of the value"
+        fix = "move it to its own line, or quote the whole value if a secret is already in use"
+        yield Finding("settings", "note", problem, fix)
     names = {*os.environ, *(node.launch.variables if node.launch else ())}
     for name, meant in find_misspelled(sorted(names)).items():
         yield Finding("settings", "note", f"{name} is not a setting", f"did you mean {meant}?")
@@ -130,15 +135,15 @@ def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:
 
 
 def check_file_limit() -> Iterator[Finding]:
-    """Yield a finding on whether the hard limit on open files is high enough."""
+    """Yield a finding on whether a node gets a high enough limit on open files."""
     import resource
 
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)  # a node raises its soft limit to this
-    enough = hard >= FILES_WARN or hard == resource.RLIM_INFINITY
+    limit = raise_file_limit()
+    enough = limit >= FILES_WARN or limit == resource.RLIM_INFINITY
     yield Finding(
         "files",
         "ok" if enough else "note",
-        f"the open file limit is {hard}",
+        f"the open file limit is {limit}",
         "" if enough else "LimitNOFILE=65536 in the unit, or ulimit -Hn 65536",
     )
 

@@ -297,6 +297,22 @@ def test_every_ignored_line_is_reported_and_the_others_apply(machine):
     assert (found["ANONYMOUS_READ"], found["PORT"]) == ("true", "4100")
 
 
+@pytest.mark.parametrize(
+    ("value", "is_reported"),
+    [
+        ("s3cret # old", True),
+        ("'s3cret' # old", True),
+        ('"s3cret # old"', False),
+        ("s3cret#1", False),
+    ],
+)
+def test_inline_comment_is_a_warning(machine, value, is_reported):
+    machine.write("hexhub.env", f"VAULT_TOKEN={value}\n # a comment\n")
+    output = machine.run("config", "check")
+    assert (output.code, "the comment after VAULT_TOKEN" in output.err) == (0, is_reported)
+    assert "s3cret" not in output.err
+
+
 def test_misspelled_variable_of_the_service_is_a_warning(machine):
     machine.write("hexhub.env", "ANONYMOUS_READS=false\n")
     output = machine.run("config", "check")
