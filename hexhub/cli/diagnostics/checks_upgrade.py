@@ -47,7 +47,7 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
     if any(each.action for each in found):
         # A newer hub can have the same findings, but no upgrade caused them.
         first = _first_release(options)
-        applicable = {name for name, each in ACTIONS.items() if _order(each.release) > first}
+        applicable = {name for name, each in ACTIONS.items() if release_order(each.release) > first}
         found = [each if each.action in applicable else replace(each, action="") for each in found]
     yield from found
     needed = {"schema", *(each.check for each in ACTIONS.values())}
@@ -65,12 +65,13 @@ def review_actions(options: Options, found: list[Finding], skipped: set[str]) ->
 def _first_release(options: Options) -> tuple[int, ...]:
     """The release that created the hub. If it is unknown, it sorts before every release."""
     try:
-        return _order(read_state(options).get("first_release", ""))
+        return release_order(read_state(options).get("first_release", ""))
     except Failed:
         return ()
 
 
-def _order(release: str) -> tuple[int, ...]:
+def release_order(release: str) -> tuple[int, ...]:
+    """A sort key for version numbers."""
     return tuple(map(int, re.findall(r"\d+", release)))
 
 

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import gc
 import sys
-from dataclasses import asdict
 from functools import partial
 
 import click
 
 from hexhub import allocator
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.framework.node import Failed, Options, as_json, show
+from hexhub.cli.framework.node import Options, as_json
 from hexhub.config import Config, service_paths
 from hexhub.errors import CannotStart
-from hexhub.local.ownership import restore_ownership
 from hexhub.storage.s3_client import check_extra
 
 
@@ -29,7 +27,9 @@ from hexhub.storage.s3_client import check_extra
     help="Join this member's cluster if the node is empty.",
     show_default="CLUSTER_JOIN",
 )
-@click.option("--dry-run", is_flag=True, help="Show pending data migrations without starting.")
+@click.option(
+    "--dry-run", is_flag=True, help="Preview migrations, blocked releases and upgrade actions."
+)
 @as_json
 @click.pass_obj
 def serve(
@@ -49,7 +49,9 @@ def serve(
     given = {"port": port, "host": host, "url": url, "data_dir": data_dir, "cluster_join": join}
     options.flags |= {name: text for name, text in given.items() if text is not None}
     if dry_run:
-        _show_migration_plan(options, as_json)
+        from hexhub.cli.server.upgrade_preview import show_preview
+
+        show_preview(options, as_json)
         return
     # At the default of 700, the requests in flight alone trigger one collection after another.
     gc.set_threshold(10_000)
@@ -86,44 +88,6 @@ def _read_config(options: Options) -> Config:
     config = options.read_config()
     service_paths.record_settings_file(config)
     return config
-
-
-def _show_migration_plan(options: Options, as_json: bool) -> None:
-    """Print the migrations that this version would apply to a stopped node's DATA_DIR."""
-    from cluster import ClusterError, plan
-    from hexhub.schema import schema
-
-    config = options.config if options.local.service else options.read_config()
-    check_extra(config.storage_type, config.backup_dir)
-    directory = config.data_dir / "cluster"
-    try:
-        found = plan(directory, schema)
-    except (ClusterError, OSError) as error:
-        raise Failed(f"a node would not start: {error}") from None
-    finally:
-        restore_ownership(directory)  # opening the tables can create lock files
-    if found is None:
-        show(None, as_json, f"no data in {directory}: a new hub would be created")
-        return
-    about = (
-        f"{directory}: format {found.format}, schema {found.schema}, log entry {found.applied}, "
-        f"member{'s' if len(found.members) > 1 else ''} {', '.join(found.members)}"
-    )
-    steps = []
-    if found.format != found.knows_format:
-        steps.append(
-            f"on startup the data is upgraded to format {found.knows_format}, "
-            "which older versions refuse"
-        )
-    if found.migrates:
-        when = "once every member runs this version" if len(found.members) > 1 else "on startup"
-        parts = [f"a snapshot of at most {found.bytes} bytes is taken"]
-        parts += [f"rows are migrated to schema {number}" for number in found.migrations]
-        parts += [f"the indexes of {table} are rebuilt" for table in found.indexed]
-        parts.append(f"the data has schema {found.knows_schema}, which older versions refuse")
-        steps.append(f"{when}, in this order: {'; '.join(parts)}")
-    will = "\n".join(steps) or "no migration is needed"
-    show(asdict(found) | {"changes": found.changes}, as_json, f"{about}\n{will}")
 
 
 COMMANDS = (serve,)

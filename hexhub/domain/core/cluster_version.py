@@ -19,6 +19,12 @@ def all_members_run(view: View, release: str) -> bool:
     return view.schema_number >= SCHEMA_OF_RELEASE[release]
 
 
+def oldest_release(stored: int) -> str:
+    """The first release that can open data with this schema."""
+    releases = (release for release, number in SCHEMA_OF_RELEASE.items() if number == stored)
+    return next(releases, "0.1.0")
+
+
 def describe_migration(stored: int, members: Sequence[Member]) -> dict[str, object]:
     """Describe the schema migration. It waits for the same members as `Versions.upgrade`."""
     target = max(stored, *(member.schema for member in members))
@@ -31,12 +37,11 @@ def describe_migration(stored: int, members: Sequence[Member]) -> dict[str, obje
         and (not member.replica or (member.reachable and member.schema))
         and (member.schema < target or not member.reachable)
     ]
-    releases = (release for release, number in SCHEMA_OF_RELEASE.items() if number == stored)
     return {
         "pending": pending,
         "target_schema": target,
         "waiting_for": waiting_for,
-        "oldest_release": next(releases, "0.1.0"),
+        "oldest_release": oldest_release(stored),
     }
 
 

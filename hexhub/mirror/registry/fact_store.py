@@ -15,7 +15,7 @@ import msgspec
 import structlog
 from cachetools import LRUCache
 
-from cluster import Change, ClusterError
+from cluster import Change, ClusterError, View
 from hexhub.clock import Clock
 from hexhub.domain.operations import stored_facts
 from hexhub.domain.operations.stored_facts import Row
@@ -46,8 +46,8 @@ class FactStore:
         if (found := self._cached.get(name)) is None:
             upstream = self._index.upstream
             with self._store.view() as view:
-                facts = {row.version: row for row in view.scan(ReleaseFacts, upstream, name)}
-                removals = {row.version: row for row in view.scan(UpstreamRemoval, upstream, name)}
+                stored = stored_records(view, upstream, name)
+            facts, removals = dict(stored.facts), dict(stored.removals)
             for row in self._pending.get(name, {}).values():
                 if isinstance(row, ReleaseFacts):
                     facts[row.version] = stored_facts.merge(facts.get(row.version), row)
@@ -130,6 +130,13 @@ class FactStore:
         with suppress(TimeoutError):
             async with asyncio.timeout(self._timings.last_flush_s):
                 await self._try_flush()
+
+
+def stored_records(view: View, upstream: str, name: str) -> PackageRecords:
+    """Return a package's committed records."""
+    facts = {row.version: row for row in view.scan(ReleaseFacts, upstream, name)}
+    removals = {row.version: row for row in view.scan(UpstreamRemoval, upstream, name)}
+    return PackageRecords(upstream, name, facts, removals)
 
 
 def _batch(rows: Iterator[Row]) -> Iterator[Row]:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 
+from cluster import View
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.blocked_memo import BlockedMemo, next_expiry
 from hexhub.domain.catalog import advisories
@@ -206,6 +207,20 @@ class UpstreamVerdicts:
 
         is_large = len(package.releases) > OFF_LOOP_RELEASES
         return await self._files.on_thread(evaluate) if is_large else evaluate()
+
+
+def stored_verdict(
+    view: View,
+    rules: RuleSet,
+    name: str,
+    version: str,
+    package: wire.RegistryPackage | None,
+    now: datetime,
+) -> Verdict:
+    """Evaluate a release without a running mirror. `package` has its flags and licenses."""
+    if package is not None and rules.asks_for_advisories:
+        package = advisories.with_local_advisories(view, package)
+    return evaluation.verdict(rules, name, version, package, now)
 
 
 def _without_licenses(rules: RuleSet, package: wire.RegistryPackage) -> list[wire.RegistryRelease]:

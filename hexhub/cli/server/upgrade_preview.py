@@ -1,0 +1,169 @@
+"""`serve --dry-run`: what this version would change on a stopped node."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import textwrap
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, suppress
+from dataclasses import asdict, dataclass
+from functools import partial
+from importlib import resources
+from itertools import groupby
+
+import msgspec
+
+from cluster import ClusterError, Plan, View, plan
+from cluster.offline import view_unchanged
+from hexhub import __version__
+from hexhub.cli.diagnostics.checks_upgrade import release_order
+from hexhub.cli.framework.node import Failed, Options, format_table, show
+from hexhub.clock import SYSTEM_CLOCK
+from hexhub.config import Config
+from hexhub.domain.core import cluster_version, settings
+from hexhub.errors import HubError, NotFound
+from hexhub.local.ownership import restore_ownership
+from hexhub.mirror.operations import blocked_preview
+from hexhub.mirror.operations.blocked_preview import CachedRelease, Preview
+from hexhub.mirror.signatures import verification
+from hexhub.node.components import bucket_of
+from hexhub.schema import schema
+from hexhub.storage import replica_cache
+from hexhub.storage.local import LocalStorage
+from hexhub.storage.s3 import S3Storage
+from hexhub.storage.s3_client import check_extra
+
+PAGE = "operations/upgrade.md"
+SHOWN_MAX = 50
+
+
+@dataclass(frozen=True)
+class RequiredAction:
+    """A row of a table on the upgrade page."""
+
+    release: str
+    condition: str
+    action: str
+
+
+def show_preview(options: Options, as_json: bool) -> None:
+    """Print the migrations, the blocked releases and the required actions."""
+    config = options.config if options.local.service else options.read_config()
+    check_extra(config.storage_type, config.backup_dir)
+    directory = config.data_dir / "cluster"
+    try:
+        if (found := plan(directory, schema)) is None:
+            show(None, as_json, f"no data in {directory}: a new hub would be created")
+            return
+        with view_unchanged(directory, schema) as view:
+            releases = asyncio.run(_evaluate_rules(config, view))
+            first = (settings.get(view, settings.FIRST_RELEASE) or b"").decode()
+    except (ClusterError, OSError) as error:
+        raise Failed(f"a node would not start: {error}") from None
+    finally:
+        restore_ownership(directory)  # opening the tables can create lock files
+    # The data does not record the release that last ran, so this is a lower bound.
+    installed = max(first, cluster_version.oldest_release(found.schema), key=release_order)
+    actions = list(actions_after(installed))
+    lines = [
+        f"{directory}: format {found.format}, schema {found.schema}, log entry {found.applied}, "
+        f"member{'s' if len(found.members) > 1 else ''} {', '.join(found.members)}",
+        "\n".join(_describe_migration(found)) or "no migration is needed",
+        *_describe_releases(releases),
+        *_describe_actions(actions),
+    ]
+    effects = {
+        "changes": found.changes,
+        "blocked_releases": releases.blocked,
+        "unchecked_releases": releases.unchecked,
+        "actions": actions,
+    }
+    show(asdict(found) | msgspec.to_builtins(effects), as_json, "\n".join(lines))
+
+
+async def _evaluate_rules(config: Config, view: View) -> Preview:
+    # A node's storage would replay journals, evict from its cache and test writes to the bucket.
+    folders = (config.storage_path, config.data_dir / replica_cache.DIRECTORY)
+    stores: list[LocalStorage | S3Storage] = [
+        LocalStorage(each) for each in folders if each.is_dir()
+    ]
+    if config.storage_type != "local":
+        stores.append(await S3Storage.connect(bucket_of(config)))
+
+    async def read(checksum: bytes) -> bytes:
+        for storage in stores:
+            with suppress(HubError):
+                return await (await storage.open(checksum)).read()
+        raise NotFound
+
+    async with AsyncExitStack() as stack:
+        for storage in stores:
+            stack.push_async_callback(storage.close)
+        key_file = config.upstream_public_key_file
+        key = partial(verification.public_key, key_file) if config.upstream_enabled else None
+        return await blocked_preview.preview(view, read, key, SYSTEM_CLOCK.now())
+
+
+def actions_after(installed: str) -> Iterator[RequiredAction]:
+    """Read the actions of every later release from the manual, as plain text."""
+    page = (resources.files("hexhub") / "manual_pages" / PAGE).read_text("utf-8")
+    page = re.sub(r"\[([^]]+)\]\([^)]+\)", r"\1", page).replace("**", "")
+    for release, section in re.findall(r"^## Upgrade to (\S+)\n(.*?)(?=^## )", page, re.M | re.S):
+        if release_order(release) > release_order(installed):
+            _header, *rows = re.findall(r"^\| (.+?) \| (.+?) \|", section, re.M)
+            yield from (RequiredAction(release, *row) for row in rows)
+
+
+def _describe_migration(found: Plan) -> Iterator[str]:
+    if found.format != found.knows_format:
+        yield (
+            f"on startup the data is upgraded to format {found.knows_format}, "
+            "which older versions refuse"
+        )
+    if found.migrates:
+        when = "once every member runs this version" if len(found.members) > 1 else "on startup"
+        parts = [f"a snapshot of at most {found.bytes} bytes is taken"]
+        parts += [f"rows are migrated to schema {number}" for number in found.migrations]
+        parts += [f"the indexes of {table} are rebuilt" for table in found.indexed]
+        parts.append(f"the data has schema {found.knows_schema}, which older versions refuse")
+        yield f"{when}, in this order: {'; '.join(parts)}"
+
+
+def _describe_releases(releases: Preview) -> Iterator[str]:
+    if releases.blocked:
+        yield "\nthis version blocks these cached releases; some may already be blocked:"
+        yield from _table(releases.blocked)
+        yield "to exempt one, run `hexhub rules allow NAME --version VERSION` on a running node"
+    if releases.unchecked:
+        yield "\nthese cached releases were not checked:"
+        yield from _table(releases.unchecked)
+        yield "run `hexhub rules test --lock FILE` after the node has started"
+    if not releases.blocked and not releases.unchecked:
+        yield "no rule blocks a cached release"
+
+
+def _table(releases: list[CachedRelease]) -> Iterator[str]:
+    rows = [
+        (
+            f"{each.repository}/{each.package} {each.version}",
+            f"{each.last_used:%Y-%m-%d}",
+            ": ".join(filter(None, (each.rule, each.reason))),
+        )
+        for each in releases[:SHOWN_MAX]
+    ]
+    yield format_table(rows, ("RELEASE", "LAST USED", "REASON"))
+    if len(releases) > SHOWN_MAX:
+        yield f"and {len(releases) - SHOWN_MAX} more, which --json lists"
+
+
+def _describe_actions(actions: list[RequiredAction]) -> Iterator[str]:
+    for release, rows in groupby(actions, lambda each: each.release):
+        if release != __version__:
+            yield f"if you upgrade from before {release}, also complete its actions in docs/{PAGE}"
+            continue
+        yield f"\nactions for {release}, from docs/{PAGE}. If you use:"
+        for each in rows:
+            yield f"- {each.condition}"
+            lines = textwrap.wrap(each.action, 96, break_on_hyphens=False)
+            yield from (f"    {line}" for line in lines)

@@ -1,0 +1,113 @@
+"""`serve --dry-run` predicts which cached downloads the upgraded node refuses."""
+
+import hashlib
+import json
+
+import pytest
+from click.testing import CliRunner
+
+from hexhub import __version__
+from hexhub.cli import hexhub
+from hexhub.mirror.operations import blocked_preview
+from tests.end_to_end.test_mirror import mirroring
+from tests.hexhub.formats.advisories.test_osv import advisory
+from tests.hexhub.packages import package
+from tests.support.node import ROOT, RunningNode
+from tests.upgrade import releases
+from tests.upgrade.test_upgrade import _files
+
+TARBALLS = {
+    "acorn-1.0.0": package("acorn"),
+    "denied-1.0.0": package("denied"),
+    "exempt-1.0.0": package("exempt", licenses=("GPL-3.0-only",)),
+    "relicensed-1.0.0-rc.1": package("relicensed", "1.0.0-rc.1", licenses=("GPL-3.0-only",)),
+    "relicensed-2.0.0": package("relicensed", "2.0.0", licenses=("MIT",)),
+    "young-1.0.0": package("young"),
+}
+RULES = (
+    "advisory low",
+    "deny denied",
+    "allow exempt",
+    "license deny GPL-3.0-only",
+    "cooldown 7d --package young",
+)
+BLOCKED = TARBALLS.keys() - {"exempt-1.0.0", "relicensed-2.0.0"}
+
+
+@pytest.fixture(scope="module")
+def settings(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("upstream")
+    upstream = RunningNode(folder, {})
+    upstream.create_user("mara")
+    key = upstream.create_key("mara", "api")
+    for tarball in TARBALLS.values():
+        upstream.must_publish(tarball, key)
+    (folder / "key.pem").write_text(upstream.public_key())
+    yield mirroring(upstream.url, folder / "key.pem")
+    upstream.stop()
+
+
+@pytest.fixture
+def node(release, settings, tmp_path):
+    """A stopped node of an earlier release, which cached each tarball before it had rules."""
+    node = RunningNode(tmp_path, settings, releases.check_out(release))
+    try:
+        assert refused(node) == set()
+        (tmp_path / "osv.json").write_text(json.dumps(advisory()))
+        node.command("advisory", "import", str(tmp_path / "osv.json"))
+        for rule in RULES:
+            node.command("rules", *rule.split())
+    finally:
+        assert node.stop() == 0
+    node.root = ROOT
+    return node
+
+
+def refused(node):
+    statuses = {name: node.request("GET", f"/repo/tarballs/{name}.tar").status for name in TARBALLS}
+    assert set(statuses.values()) <= {200, 403}
+    return {name for name, status in statuses.items() if status == 403}
+
+
+def dry_run(node, *options):
+    result = CliRunner(env=node.environment).invoke(hexhub, ["serve", "--dry-run", *options])
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
+def listed(node, key):
+    rows = json.loads(dry_run(node, "--json"))[key]
+    return {f"{each['package']}-{each['version']}" for each in rows}
+
+
+@releases.previous_and(releases.FIFTH, releases.FOURTH)
+def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
+    before = {path: path.read_bytes() for path in _files(tmp_path / "data")}
+    assert (listed(node, "blocked_releases"), listed(node, "unchecked_releases")) == (
+        BLOCKED,
+        set(),
+    )
+    text = dry_run(node)
+    assert "hexpm/relicensed 1.0.0-rc.1" in text
+    assert f"actions for {__version__}" in text
+    assert "](" not in text
+    assert (f"before {releases.PREVIOUS_VERSION}, also" in text) == (release != releases.PREVIOUS)
+    assert {path: path.read_bytes() for path in _files(tmp_path / "data")} == before
+
+    node.restart()
+    try:
+        assert refused(node) == BLOCKED
+    finally:
+        assert node.stop() == 0
+    assert json.loads(dry_run(node, "--json"))["actions"] == []
+
+
+@releases.previous_and()
+def test_a_release_that_was_not_evaluated_is_reported(node, tmp_path, monkeypatch):
+    [file] = tmp_path.rglob(hashlib.sha256(TARBALLS["relicensed-1.0.0-rc.1"]).hexdigest())
+    file.unlink()
+    assert listed(node, "unchecked_releases") == {"relicensed-1.0.0-rc.1"}
+
+    monkeypatch.setattr(blocked_preview, "TIME_LIMIT_S", 0)
+    assert listed(node, "unchecked_releases") == TARBALLS.keys()
+    assert "no rule blocks" not in dry_run(node)
