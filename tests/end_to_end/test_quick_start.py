@@ -73,14 +73,15 @@ def test_the_mirror_serves_a_package_after_the_upstream_stops(tmp_path: Path) ->
     upstream, key = Registry("hexpm"), tmp_path / "upstream.pem"
     upstream.add(tarball("jason", "1.0.0", mix_project("jason", "1.0.0")))
     key.write_bytes(PEM)
-    machine.run(f"mix hex.repo set hexpm --public-key {key}")  # the mock cannot sign as hex.pm
+    # The mock cannot sign as hex.pm.
+    fetch = MIRROR.replace("elixir -e", f"mix hex.repo set hexpm --public-key {key}\nelixir -e")
     try:
         with upstream.build().serve() as url:
             machine.environment |= mirroring(url, key)
-            assert "Getting jason" in machine.run(f"{START.splitlines()[0]}\n{MIRROR}")
-        assert "localhost" not in (tmp_path / "home/.hex/hex.config").read_text()
-        machine.run("rm -r ~/.cache/mix ~/.hex/packages ~/.hex/cache.*")
-        assert "Getting jason" in machine.run(MIRROR)
+            assert "Getting jason" in machine.run(f"{START.splitlines()[0]}\n{fetch}")
+        assert not (tmp_path / "home/.hex/hex.config").exists()
+        machine.run("rm -r ~/.cache/mix")
+        assert "Getting jason" in machine.run(fetch)
     finally:
         machine.run("./scripts/cluster.sh stop")
 
