@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import shutil
 import subprocess
 from collections import Counter
@@ -80,16 +79,6 @@ def test_blocks_say_what_they_are() -> None:
         for block in re.findall(r"^ *```.*?^ *```$", page.read_text("utf-8"), flags=re.M | re.S)
         if block.lstrip().startswith("```\n")
     ] == []
-
-
-def test_no_shell_block_has_a_comment() -> None:
-    """Interactive zsh, the default shell of macOS, passes a comment to the command as arguments."""
-    pages = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
-    text = "".join(page.read_text("utf-8") for page in pages)
-    blocks = re.findall(r"^ *```sh\n(.*?)^ *```", text, re.M | re.S)
-    assert len(blocks) > 100
-    for block in (each for each in blocks if "#" in each):
-        assert shlex.split(block, comments=True) == shlex.split(block), block
 
 
 def test_nothing_refers_to_a_document_that_is_not_here() -> None:

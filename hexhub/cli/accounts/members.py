@@ -11,7 +11,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.formats.configuration import group_advice
 from hexhub.formats.text.control_characters import for_terminal
-from hexhub.formats.text.shell import quote_argument
+from hexhub.formats.text.shell import format_command
 
 role_option = click.option(
     "--role",
@@ -71,7 +71,7 @@ def remove(options: Options, organization: str, username: str, as_json: bool) ->
     value = options.request("DELETE", path)
     text = for_terminal(value.get("not_removed") or f"Removed {username} from {organization}")
     commands = [grant["command"] for grant in value.get("remaining_grants", ())] or [
-        f"hexhub key revoke {quote_argument(name)} --org {organization}"
+        format_command("hexhub key revoke", name, options=f"--org {organization}")
         for name in value.get("keys_left", ())  # all that a node of an earlier release reports
     ]
     if commands:

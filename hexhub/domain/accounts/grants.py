@@ -8,7 +8,7 @@ from datetime import datetime
 from cluster import View
 from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.core import events
-from hexhub.formats.text.shell import quote_argument
+from hexhub.formats.text.shell import format_command, quote_argument
 from hexhub.schema import AuditRecord, Hook, Invitation, Key, Publisher
 
 HUB = ""
@@ -35,7 +35,7 @@ class Grant:
 def from_key(key: Key) -> Grant:
     """Describe an API key as a grant, with the command that revokes it."""
     kind, _, owner = key.owner.partition(":")
-    command = f"hexhub key revoke {quote_argument(key.name)} --{kind} {owner}"
+    command = format_command("hexhub key revoke", key.name, options=f"--{kind} {owner}")
     organization = owner if kind == "org" else HUB
     return Grant("key", organization, key.name, key.made_by or "", key.created_at, command)
 
@@ -74,7 +74,7 @@ def from_invitation(view: View, row: Invitation) -> Grant:
         f"{row.address} as {row.role}",
         row.created_by or creator(view, row.invited_by, row.created_at),
         row.created_at,
-        f"hexhub org invitation withdraw {row.organization} {quote_argument(row.address)}",
+        format_command("hexhub org invitation withdraw", row.organization, row.address),
     )
 
 

@@ -86,11 +86,17 @@ def gleam(name: str, version: str, below: str | None = None) -> str:
 
 
 def _mix_atom(name: str) -> str:
-    return f":{name}" if PLAIN_ATOM.fullmatch(name) else f':"{name}"'
+    if PLAIN_ATOM.fullmatch(name):
+        return f":{name}"
+    escaped = re.sub(r'["\\]|#(?=\{)', r"\\\g<0>", name)
+    return f':"{escaped}"'
 
 
 def _erlang_atom(name: str) -> str:
-    return name if PLAIN_ATOM.fullmatch(name) else f"'{name}'"
+    if PLAIN_ATOM.fullmatch(name):
+        return name
+    escaped = re.sub(r"['\\]", r"\\\g<0>", name)
+    return f"'{escaped}'"
 
 
 def mix_requirement(version: str) -> str:

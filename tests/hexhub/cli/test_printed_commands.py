@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import html
+import json
 import re
 import shlex
 from pathlib import Path
@@ -13,6 +14,8 @@ import pytest
 
 from hexhub import snippets
 from hexhub.cli import hexhub
+from hexhub.domain.accounts import grants
+from hexhub.schema import Key
 from tests.hexhub.cli.commands import operated
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -134,3 +137,18 @@ async def test_operator_snippets_run(tmp_path, monkeypatch):
                 assert output.code == 0, output.err
     assert (tmp_path / "hub.tar.gz").exists()
     assert (tmp_path / "data/upstream.pem").read_bytes() == node.hub.hub.keys.public_key_pem
+
+
+async def test_the_suggested_command_revokes_a_key_with_any_name(tmp_path):
+    async with operated(tmp_path) as node:
+        await node.hub.organization("acme", await node.hub.user("mara"))
+        for name in ("-x ci", "--help", "it's"):
+            created = await node("key", "create", "--org", "acme", "--preset", "fetch", "--", name)
+            assert created.code == 0, created.err
+        with node.hub.hub.store.view() as view:
+            keys = [key for key in view.scan(Key) if key.owner == "org:acme"]
+        assert len(keys) == 3
+        for key in keys:
+            output = await node(*shlex.split(grants.from_key(key).command)[1:])
+            assert output.code == 0, output.err
+        assert json.loads((await node("key", "list", "--org", "acme", "--json")).out) == []
