@@ -7,7 +7,6 @@ import difflib
 from hexhub.sandbox.rendering import highlight
 
 CONTEXT = 3
-LINES_MAX = 20_000
 HIGHLIGHT_S = 0.15
 """CPU time limit for highlighting each side. Remaining lines are plain text."""
 
@@ -25,12 +24,10 @@ def highlight_diff(
 def compute_hunks(old: str, new: str, ignore_whitespace: bool = False) -> list[dict[str, object]]:
     """Return diff hunks, each with a `head` and `lines` of (sign, old number, new number, text).
 
-    A missing line number is 0. Raises ValueError if the input has too many lines.
+    A missing line number is 0.
     """
     # Match an editor's line numbers: `splitlines` also splits at other control characters.
     before, after = (text.removesuffix("\n").split("\n") if text else [] for text in (old, new))
-    if len(before) + len(after) > LINES_MAX:
-        raise ValueError("too many lines")
     first_side, second_side = (
         ["".join(line.split()) for line in side] if ignore_whitespace else side
         for side in (before, after)

@@ -5,19 +5,28 @@ import csv
 import pytest
 
 
-def test_every_package_tab_is_visible_on_mobile(mara_page):
-    mara_page.set_viewport_size({"width": 375, "height": 800})
+@pytest.mark.parametrize("width", [320, 390])
+def test_package_tabs_are_a_menu_on_mobile(mara_page, width):
     mara_page.goto("/packages/lantern")
-    boxes = [tab.bounding_box() for tab in mara_page.locator(".tabs a").all()]
+    links = mara_page.locator(".package-tabs a:visible")
+    menu = mara_page.locator(".tab-menu summary")
+    assert (links.count(), menu.is_visible()) == (9, False)
+    mara_page.set_viewport_size({"width": width, "height": 800})
+    assert links.count() == 0
+    menu.click()
+    boxes = [link.bounding_box() for link in links.all()]
     assert len(boxes) == 9
-    assert all(0 <= box["x"] <= 375 - box["width"] for box in boxes)
+    assert all(0 <= box["x"] <= width - box["width"] and box["height"] >= 44 for box in boxes)
+    assert mara_page.evaluate("document.documentElement.scrollWidth") == width
+    links.filter(has_text="Versions").click()
+    mara_page.wait_for_url("**/lantern?show=versions")
+    assert "Versions" in menu.inner_text()
 
 
 @pytest.mark.parametrize("width", [320, 375])
-@pytest.mark.parametrize("path", ["/packages/lantern", "/orgs/acme"])
-def test_tabs_form_three_aligned_rows_on_mobile(mara_page, path, width):
+def test_organization_tabs_form_three_aligned_rows_on_mobile(mara_page, width):
     mara_page.set_viewport_size({"width": width, "height": 800})
-    mara_page.goto(path)
+    mara_page.goto("/orgs/acme")
     boxes = [tab.bounding_box() for tab in mara_page.locator(".tabs a").all()]
     assert [len({box[axis] for box in boxes}) for axis in "xy"] == [3, 3]
     assert mara_page.evaluate("document.documentElement.scrollWidth") == width

@@ -49,6 +49,8 @@ async def render(
         pack = await visibility.contents(call, found, release, max_wait_s=readmes.UNPACKING_S)
     except (HubError, TimeoutError):
         return None
+    if notice := readmes.size_notice("changelog", pack, find_path(pack), SIZE_MAX):
+        return Changelog(notice, whole=True, address="")
     return await _render(call, release, pack)
 
 

@@ -21,6 +21,8 @@ from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.storage.unpacked import Pack, PackedFile
 
 FILE_MAX = 300_000
+INPUT_LINES_MAX = 20_000
+"""The maximum number of lines in both versions of a file together."""
 OPEN_LINES = 200
 """A file with more changed lines than this starts collapsed."""
 LINES_MAX = 600
@@ -206,7 +208,8 @@ async def _diff_file(
     if old and new and old.digest == new.digest:
         return FileDiff(path, kind, notes)
     if max(entry.size for entry in (old, new) if entry) > FILE_MAX:
-        return FileDiff(path, kind, [*notes, "Too large to compare here."])
+        notes.append(f"Too large to compare here: the limit is {FILE_MAX:,} bytes.")
+        return FileDiff(path, kind, notes)
     first = source_text.read(before.read(old)) if old else NOTHING
     second = source_text.read(after.read(new)) if new else NOTHING
     if first is None or second is None:
@@ -215,6 +218,9 @@ async def _diff_file(
         notes += _text_notes(first, second)
     if first.lines == second.lines:
         return FileDiff(path, kind, notes)
+    if _count_lines(first.lines) + _count_lines(second.lines) > INPUT_LINES_MAX:
+        limit = f"{INPUT_LINES_MAX:,} lines in both versions together"
+        return FileDiff(path, kind, [*notes, f"Too long to compare here: the limit is {limit}."])
     key = ("changes", *(each.digest if each else "" for each in (old, new)), str(ignore_whitespace))
     shown = {"old": for_source(first.lines), "new": for_source(second.lines)}
     try:
@@ -233,6 +239,10 @@ async def _diff_file(
     if ignore_whitespace and not hunks:
         notes.append("Only whitespace changed.")
     return FileDiff(path, kind, notes, hunks)
+
+
+def _count_lines(text: str) -> int:
+    return text.removesuffix("\n").count("\n") + 1 if text else 0
 
 
 def _metadata_notes(old: PackedFile | None, new: PackedFile | None) -> Iterator[str]:

@@ -66,7 +66,10 @@ async def render(
         return Readme(_FOLLOWS.format(str(error), ""), [])
     except (HubError, TimeoutError):
         return None
-    read = read_text(pack, find_path(pack), README_MAX)
+    path = find_path(pack)
+    if notice := size_notice("README", pack, path, README_MAX):
+        return Readme(notice, [])
+    read = read_text(pack, path, README_MAX)
     if read is None:
         return None
     entry, text = read
@@ -96,6 +99,17 @@ def render_source(what: str, text: str, follows: bool) -> Markup:
     if follows:
         return _FOLLOWS.format(f"This {what} is still being rendered.", shown)
     return _PLAIN.format(f"This {what} is too complex to render.", shown)
+
+
+def size_notice(what: str, pack: Pack, path: str | None, size_max: int) -> Markup | None:
+    """Return an explanation if the file exists, but is too large to render."""
+    entry = pack.find(path) if path else None
+    if entry is None or entry.size <= size_max:
+        return None
+    return Markup(
+        '<p class="soft">This {} is too large to render: the limit is {:,} bytes. '
+        "Open it on the Files tab.</p>"
+    ).format(what, size_max)
 
 
 def read_text(pack: Pack, path: str | None, size_max: int) -> tuple[PackedFile, str] | None:

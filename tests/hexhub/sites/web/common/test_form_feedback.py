@@ -6,7 +6,7 @@ from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.trusted_publishing import ci_claims
 from hexhub.schema import GroupRole, Hook, Publisher, Quota
-from hexhub.sites.web.common import flash
+from hexhub.sites.web.common import flash, lockouts
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import package
 
@@ -185,3 +185,9 @@ async def test_members_tab_shows_invitations_to_administrators(hub, browser):
     assert "new@example.com" in (await browser.get("/orgs/acme?show=members")).text
     reader = await sign_in(hub, "tomas")
     assert "new@example.com" not in (await reader.get("/orgs/acme?show=members")).text
+
+
+async def test_the_form_warns_that_saving_cancels_open_votes(browser):
+    for approvals, has_votes in (("1", False), ("0", True), ("1", False)):
+        await post(browser, PUBLISHING, approvals=approvals, **{lockouts.FIELD: "yes"})
+        assert ("cancels these votes" in (await browser.get(PUBLISHING)).text) is has_votes
