@@ -76,6 +76,24 @@ async def test_questions_find_their_page_among_the_first_three():
     assert len(missed) <= len(questions) * MISSED_SHARE_MAX, missed
 
 
+@pytest.mark.parametrize(
+    ("question", "section"),
+    [
+        ("mix hex.docs does not find my private package", "hosted-docs#private-packages"),
+        ("deploy on fly.io with private deps", "clients#deploy-to-flyio"),
+        ("circleci config", "clients#circleci"),
+        ("which apps still use the old version of our library", "vulnerability-gate#find"),
+        ("can I work offline when the hub is down", "clients#work-offline"),
+        ("publish my open source library to hex.pm after the setup", "developers#publish-an-open"),
+        ("where is my api key stored on my laptop", "clients#where-your-api-key"),
+        ("uninstall hexhub and take our packages with us", "operations/package-export"),
+    ],
+)
+async def test_common_questions_find_their_section_among_the_first_three(question, section):
+    links = [hit.ref for hit in (await manual_search.search(question))[:3]]
+    assert any(link.startswith(f"/help/manual/{section}") for link in links), links
+
+
 async def page_names():
     return set(await manual.run(manual.pages))
 
