@@ -74,7 +74,7 @@ class Site:
         return nodes
 
     def commands(self, page, heading):
-        """The arguments and the comment of each `hexhub` command under a heading, in order."""
+        """Each `hexhub` command under a heading, in order: its arguments and the preceding text."""
         text = (ROOT / "docs/operations" / page).read_text("utf-8")
         section = re.split(r"^#{2,} ", text.split(f"# {heading}\n")[1], flags=re.M)[0]
         for documented, actual in (
@@ -83,8 +83,8 @@ class Site:
             ("/backup/", f"{self._folder}/"),
         ):
             section = section.replace(documented, actual)
-        found = re.findall(r"(?:^|`)hexhub ([^`#\n]+)(?:# (.*))?", section, flags=re.M)
-        return [(shlex.split(command), comment) for command, comment in found]
+        found = re.finditer(r"(?:^|`)hexhub ([^`\n]+)", section, flags=re.M)
+        return [(shlex.split(each[1]), section[: each.start()]) for each in found]
 
     def command(self, page, heading, start):
         """The arguments of the first command under a heading that starts with these words."""
@@ -121,8 +121,8 @@ def test_replace_a_voter(site):
     """The old node is the leader."""
     old, *others = site.grow_to_three()
     new = site.start("hub4")
-    for arguments, comment in site.commands("cluster.md", "Replace a voter"):
-        (old if "on the old node" in comment else new).command(*arguments)
+    for arguments, before in site.commands("cluster.md", "Replace a voter"):
+        (old if "on the old node" in before else new).command(*arguments)
     assert old.request("GET", "/tarballs/pine-1.0.0.tar").status == 503
     assert old.stop() == 0
     site.assert_one_hub([*others, new])
