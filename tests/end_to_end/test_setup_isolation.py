@@ -377,8 +377,9 @@ def test_a_rebar3_umbrella_without_a_root_configuration_gets_a_selector(laptop):
         ', config_path: "config/#{Mix.env()}.exs"',
         ', config_path: if(Mix.env() in [:uat], do: "config/uat.exs", else: "config/config.exs")',
         '] ++ if(Mix.env() == :uat, do: [config_path: "../../config/config.exs"], else: []) ++ [',
+        '] ++ elem(Code.eval_string(System.get_env("PROJECT_OPTIONS", "[]")), 0) ++ [',
     ],
-    ids=["interpolated", "conditional value", "conditional option"],
+    ids=["interpolated", "conditional value", "conditional option", "evaluated code"],
 )
 def test_a_config_path_that_depends_on_the_environment_never_passes(laptop, option):
     options = MIX_APP.replace('"acme"', "@org") + option
