@@ -8,10 +8,12 @@ from click.testing import CliRunner
 
 from hexhub import __version__
 from hexhub.cli import hexhub
+from hexhub.cli.server import upgrade_preview
 from hexhub.mirror.operations import blocked_preview
 from tests.end_to_end.test_mirror import mirroring
 from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.packages import package
+from tests.support import members
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
 from tests.upgrade.test_upgrade import _files
@@ -111,3 +113,21 @@ def test_a_release_that_was_not_evaluated_is_reported(node, tmp_path, monkeypatc
     monkeypatch.setattr(blocked_preview, "TIME_LIMIT_S", 0)
     assert listed(node, "unchecked_releases") == TARBALLS.keys()
     assert "no rule blocks" not in dry_run(node)
+
+
+@releases.previous_and()
+def test_the_cache_of_a_disabled_mirror_is_not_reported_as_allowed(node):
+    node.environment["UPSTREAM_ENABLED"] = "false"
+    assert listed(node, "unchecked_releases") == TARBALLS.keys()
+    assert "no rule blocks" not in dry_run(node)
+    assert upgrade_preview.MEMBER_NOTE not in dry_run(node)
+
+
+def test_a_member_states_that_its_data_can_be_outdated(tmp_path):
+    nodes = members.start(tmp_path, 2, HEXHUB_README_PICTURES="false")
+    try:
+        nodes.wait_until_healthy()
+    finally:
+        for each in nodes:
+            each.stop()
+    assert upgrade_preview.MEMBER_NOTE in dry_run(nodes.nodes[0])

@@ -36,6 +36,7 @@ from hexhub.storage.s3_client import check_extra
 
 PAGE = "operations/upgrade.md"
 SHOWN_MAX = 50
+MEMBER_NOTE = "rules and releases that this member had not replicated were not checked"
 
 
 @dataclass(frozen=True)
@@ -71,6 +72,7 @@ def show_preview(options: Options, as_json: bool) -> None:
         f"member{'s' if len(found.members) > 1 else ''} {', '.join(found.members)}",
         "\n".join(_describe_migration(found)) or "no migration is needed",
         *_describe_releases(releases),
+        *([MEMBER_NOTE] if len(found.members) > 1 else []),
         *_describe_actions(actions),
     ]
     effects = {

@@ -64,7 +64,7 @@ async def preview(
     for row in view.scan(NamedUpstream):
         keys[row.name] = partial(signing_key.load_public_key, row.public_key.encode())
     caches = {name: _StoredCache(view, read, name, key) for name, key in keys.items()}
-    pending = [release for each in caches.values() for release in each.releases_with_rules()]
+    pending = [release for name in {PUBLIC, *keys} for release in _releases_with_rules(view, name)]
     pending.sort(key=lambda release: release.last_used)
     result = Preview()
     with suppress(TimeoutError):
@@ -72,6 +72,10 @@ async def preview(
             while pending:
                 await asyncio.sleep(0)  # lets the timeout fire
                 release = pending[-1]
+                if release.repository not in caches:
+                    reason = "the mirror is disabled in this command's settings"
+                    result.unchecked.append(replace(pending.pop(), reason=reason))
+                    continue
                 try:
                     verdict = await caches[release.repository].verdict(release, now)
                 except (HubError, CannotStart, OSError):
@@ -87,6 +91,18 @@ async def preview(
     return result
 
 
+def _releases_with_rules(view: View, upstream: str) -> Iterator[CachedRelease]:
+    if not release_rules.for_repository(view, upstream).rules:
+        return
+    for row in cached_files.scan(view, upstream, "tarballs/"):
+        folder, _, file = row.path.partition("/")
+        if folder != "tarballs":
+            return
+        name, _, version = file.removesuffix(".tar").partition("-")
+        use = view.get(CachedFileUse, cached_files.row_key(upstream, row.path))
+        yield CachedRelease(upstream, name, version, use.used_at if use else row.fetched_at)
+
+
 class _StoredCache:
     """One upstream's rules and cached files."""
 
@@ -98,19 +114,6 @@ class _StoredCache:
         self._rules = release_rules.for_repository(view, upstream)
         self._versions: ListEntries | None = None
         self._packages: LRUCache[str, KnownPackage] = LRUCache(PACKAGES_IN_MEMORY)
-
-    def releases_with_rules(self) -> Iterator[CachedRelease]:
-        if not self._rules.rules:
-            return
-        for row in cached_files.scan(self._view, self._upstream, "tarballs/"):
-            folder, _, file = row.path.partition("/")
-            if folder != "tarballs":
-                return
-            name, _, version = file.removesuffix(".tar").partition("-")
-            use = self._view.get(CachedFileUse, cached_files.row_key(self._upstream, row.path))
-            yield CachedRelease(
-                self._upstream, name, version, use.used_at if use else row.fetched_at
-            )
 
     async def verdict(self, cached: CachedRelease, now: datetime) -> Verdict:
         """Raises HubError or OSError if evidence is missing, which a running node could fetch."""
