@@ -264,6 +264,12 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
         with open_tar(file) as bundle:
             # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
             entries = {entry.name.removeprefix("./"): entry for entry in bundle}
+            if MANIFEST in entries and entries[MANIFEST].size > MANIFEST_SIZE_MAX:
+                raise Failed(
+                    f"the export's manifest exceeds the limit of {MANIFEST_SIZE_MAX >> 20} MiB: "
+                    "evict unused files on the exporting hub, and export again",
+                    ExitCode.USAGE,
+                )
             sections, sources = _read_manifest(
                 _open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX)
             )

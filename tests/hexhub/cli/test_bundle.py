@@ -46,3 +46,12 @@ def test_manifest_of_a_compressed_or_repacked_export_is_read(mode, prefix, tmp_p
         bundle._write(archive, prefix + bundle.MANIFEST, [manifest], tmp_path)
     refused = CliRunner().invoke(hexhub, ["mirror", "import", str(tmp_path / "export")]).exception
     assert "unsupported export format 99" in str(refused)
+
+
+def test_an_oversized_manifest_is_refused_with_its_limit(tmp_path, monkeypatch):
+    monkeypatch.setattr(bundle, "MANIFEST_SIZE_MAX", 1 << 20)
+    manifest = json.dumps({"format": 1, "files": []}).ljust((1 << 20) + 1).encode()
+    with tarfile.open(tmp_path / "export", "w") as archive:
+        bundle._write(archive, bundle.MANIFEST, [manifest], tmp_path)
+    refused = CliRunner().invoke(hexhub, ["mirror", "import", str(tmp_path / "export")]).exception
+    assert (refused.exit_code, "exceeds the limit of 1 MiB" in str(refused)) == (2, True)
