@@ -6,6 +6,7 @@ applies release rules and verifies content for both mirror URLs.
 
 from __future__ import annotations
 
+import asyncio
 import random
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
@@ -90,7 +91,11 @@ class Mirror:
         )
         self.mirrored = FileCache(upstream, self.copies, storage, small, clock, validations)
         self.facts = FactStore(self.copies, clock)
-        self.detection = HubDetection(upstream, has_own_key=public_key != verification.hexpm_key())
+        self.detection = HubDetection(
+            upstream,
+            folder / f"{upstream.name}.is-hub",
+            has_own_key=public_key != verification.hexpm_key(),
+        )
         self.verified = files = VerifiedFiles(
             self.copies, self.mirrored, storage, small, public_key, self.facts, self.detection
         )
@@ -304,8 +309,16 @@ class Mirror:
         return [*tasks, Task("mirror_names", self.names.check_names, interval_s, on_copy=False)]
 
     async def _probe(self) -> None:
-        await self.upstream.probe()
+        await asyncio.gather(self.upstream.probe(), self._detect_hub())
+
+    async def _detect_hub(self) -> None:
+        was_hub = self.detection.is_hub
         await self.detection.update()
+        if self.detection.is_hub != was_hub:  # only a hub's contradictions block releases
+            async for rows in self.copies.batches("packages/"):
+                for row in rows:
+                    if row.contradicted:
+                        self.copies.invalidate(row.path)
 
     async def _fetch_names(self) -> None:
         """Learn a named upstream's package names, so that they are not sent to another one."""

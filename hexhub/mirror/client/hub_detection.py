@@ -3,48 +3,81 @@
 An upstream with the URL and key of a hub counts as one until it proves otherwise, because that is
 the stricter assumption. The proof is the media type of its public key: every release of HexHub
 sends the same one without authentication, and a proxy does not rewrite it.
+
+The result is saved in a local file, so that a restart neither lifts a hub's blocks nor applies them
+to another registry.
 """
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+import structlog
+
+from cluster.files import replace_file
 from hexhub.errors import HubError, NotFound
-from hexhub.mirror.client.upstream import SMALL, Fetched, Upstream
+from hexhub.mirror.client.upstream import Upstream
 
 HUB_KEY_TYPE = "application/x-pem-file"
 MISSES_MAX = 5
 
 
 class HubDetection:
-    def __init__(self, upstream: Upstream, *, has_own_key: bool) -> None:
+    def __init__(self, upstream: Upstream, file: Path, *, has_own_key: bool) -> None:
         self._upstream = upstream
+        self._file = file
+        self._url = upstream.settings.urls["repo"]
         # A hub signs its merged repository itself, so hex.pm's key identifies a plain mirror.
-        self.is_hub = upstream.settings.has_hub_url and has_own_key
-        self._is_decided = not self.is_hub
+        may_be_hub = upstream.settings.has_hub_url and has_own_key
+        self._result = self._load() if may_be_hub else False
+        self._is_decided = not may_be_hub
         self._misses = 0
         self._served = -1
         """The number of valid responses after the last attempt."""
+
+    @property
+    def is_hub(self) -> bool:
+        """Whether the upstream is a hub, or has not yet proved otherwise."""
+        return self._result is not False
 
     async def update(self) -> None:
         """Request the key. After an undecided attempt, wait until the upstream serves a file."""
         if self._is_decided or self._upstream.valid_responses == self._served:
             return
         try:
-            is_hub = await self._upstream.fetch("repo", "public_key", _is_hub_key, size_max=SMALL)
+            key = await self._upstream.probe_public_key()
         except NotFound:
             # A proxy whose hub is stopped responds like this too, but it does not serve files
-            # between many attempts. One with a faulty backend may, so this is never final.
+            # between many attempts. One with a faulty backend may, so this is never final, and
+            # never outweighs a key that was received earlier.
             self._misses += 1
-            self.is_hub = self._misses < MISSES_MAX
+            if self._result is None and self._misses >= MISSES_MAX:
+                await self._record(is_hub=False)
         except HubError:
             pass
         else:
-            if is_hub is not None:
-                self.is_hub, self._is_decided = is_hub, True
+            if b"PUBLIC KEY-----" in key.read():  # and not a maintenance page
+                self._is_decided = True
+                await self._record(is_hub=key.content_type == HUB_KEY_TYPE)
         self._served = self._upstream.valid_responses
 
+    async def _record(self, *, is_hub: bool) -> None:
+        if is_hub == self._result:
+            return
+        self._result = is_hub
+        try:
+            await asyncio.to_thread(self._save, is_hub)
+        except OSError as error:
+            structlog.get_logger().warning("failed to save the upstream's type", error=str(error))
 
-async def _is_hub_key(fetched: Fetched) -> bool | None:
-    """Return None for another document, such as a maintenance page."""
-    if b"PUBLIC KEY-----" not in fetched.read():
+    def _load(self) -> bool | None:
+        with suppress(OSError, ValueError, msgspec.DecodeError):
+            return msgspec.json.decode(self._file.read_bytes(), type=dict[str, bool]).get(self._url)
         return None
-    return fetched.content_type == HUB_KEY_TYPE
+
+    def _save(self, is_hub: bool) -> None:
+        self._file.parent.mkdir(mode=0o700, exist_ok=True)
+        replace_file(self._file, msgspec.json.encode({self._url: is_hub}))

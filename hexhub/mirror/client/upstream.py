@@ -264,6 +264,22 @@ class Upstream:
             pass  # the upstream responded
         return None
 
+    async def probe_public_key(self) -> Fetched:
+        """Request the repository's public key once, with the timeout of a probe.
+
+        No download needs this file, so its failure does not count toward a circuit breaker.
+        Raises NotFound, Unreachable, BadUpstreamResponse.
+        """
+        if self.settings.offline or self.settings.key_unknown or self.circuit.state != "closed":
+            raise Unreachable("upstream requests are suspended")
+        try:
+            async with asyncio.timeout(PROBE_TIMEOUT_S), AsyncExitStack() as stack:
+                key = await self._request("repo", "public_key", stack, SMALL, {})
+                assert key is not None  # the request has no ETag
+                return Fetched.small(key.read(), key.etag, key.content_type)
+        except (TimeoutError, Retryable):
+            raise Unreachable("the upstream's public key is unavailable") from None
+
     async def _consume(self, fetched: Fetched, take: Callable[[Fetched], Awaitable[T]]) -> T:
         try:
             return await take(fetched)

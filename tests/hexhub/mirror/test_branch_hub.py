@@ -1,5 +1,6 @@
 """A branch hub, whose upstream is the merged repository of a central hub."""
 
+import asyncio
 import re
 from datetime import timedelta
 from functools import partial
@@ -152,9 +153,65 @@ async def test_a_key_that_was_missing_can_still_prove_a_hub(world, monkeypatch):
 
     with monkeypatch.context() as patch:
         patch.setattr(repo, "_pem_response", missing)
-        node = await world.start_branch(world.central)
+        node = await world.start_branch(world.central, "new")
         assert [await detect(node, 1), await detect(node, MISSES_MAX)] == [True, False]
     assert await detect(node, 1)
+
+
+def missing_key(*_):
+    raise NotFound
+
+
+async def test_a_missing_key_does_not_lift_a_central_block_after_a_restart(world, monkeypatch):
+    path = "/repo/tarballs/oak-1.1.0.tar"
+    for node in (world.central, world.branch):
+        await add_rules(node, "retired")
+    assert (await world.branch.hub.nobody.get(path)).status == 200
+    world.upstream.retire("oak", "1.1.0")
+    await world.advance(minutes=5)
+    assert (await world.branch.hub.nobody.get(path)).status == 403
+    monkeypatch.setattr(repo, "_pem_response", missing_key)
+    node = await world.start_branch(world.central)
+    await detect(node, 2 * MISSES_MAX)
+    assert (await node.hub.nobody.get(path)).status == 403
+
+
+async def test_detecting_a_hub_invalidates_cached_responses(world, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(repo, "_pem_response", missing_key)
+        url = world.central.hub.url
+        node = await world.start("new", upstream_repo_url=f"{url}/repo", face="hot")
+        assert not await detect(node, MISSES_MAX)
+    path, user = "/repo/tarballs/oak-1.1.0.tar", node.hub.nobody
+    await add_rules(node, "retired")
+    assert (await user.get(path)).status == 200
+    await put(world.central.hub, advisory(affected=[OAK | {"versions": ["1.1.0"]}]))
+    await add_rules(world.central, "advisory high")
+    await world.advance(seconds=10)
+    await gate(user, "oak", "9.0.0")  # revalidates the entry while it is fresh
+    await world.advance(seconds=1)
+    assert [(await user.get(path)).status for _ in range(3)] == [200] * 3
+    assert await detect(node, 1)
+    assert (await user.get(path)).status == 403
+
+
+@pytest.mark.parametrize(
+    "failure", ["retry after", pytest.param("no response", marks=pytest.mark.release)]
+)
+async def test_a_failing_key_request_affects_no_download(world, failure):
+    async def fail(_):
+        if failure == "no response":
+            await asyncio.Event().wait()
+        return Response(status=503, headers={"Retry-After": "120"})
+
+    upstream = world.upstream
+    upstream.files = {f"/repo{path}": body for path, body in upstream.files.items()}
+    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo")
+    upstream.outage = fail
+    async with asyncio.timeout(10):
+        await node.hub.hub.mirror.detection.update()
+    upstream.outage = None
+    assert (await node.hub.nobody.get("/repo/tarballs/oak-1.0.0.tar")).status == 200
 
 
 @pytest.mark.parametrize("kind", ["plain mirror", "own key", "unpublished key"])
@@ -177,6 +234,9 @@ async def test_another_registry_at_the_url_of_a_hub_is_not_a_hub(world, monkeypa
     upstream.statuses["/repo/packages/oak"] = 403
     await world.advance(hours=2)
     assert (missing, (await user.get(path)).status) == ({"unknown"}, 200)
+    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo")
+    await world.advance(hours=2)
+    assert (await node.hub.nobody.get(path)).status == 200
     node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo", offline="true")
     assert (await node.hub.nobody.get(path)).status == 200
 
