@@ -7,13 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from cluster import Transaction, View
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import Origin
 from hexhub.formats.advisories import osv
 from hexhub.schema import Advisory, Package
+
+CLOCK_SKEW_MAX = timedelta(days=1)
 
 
 def apply(
@@ -24,12 +26,14 @@ def apply(
     now: datetime,
 ) -> tuple[list[str], dict[str, str]]:
     """Return the IDs of the changed advisories, and the remaining differences by ID."""
-    restricted = [_restrict(tx, repository, each) for each in entries]
+    # A future date would make the hub ignore every genuine record with that ID until then.
+    postdated = {each.id for each in entries if each.modified_at > now + CLOCK_SKEW_MAX}
+    restricted = [_restrict(tx, repository, each) for each in entries if each.id not in postdated]
     applicable = [each for each in restricted if each.affected]
     partial = {each.id for each in applicable}
     changed = advisories.merge(tx, origin, repository, applicable, partial, now)
     differences = {each.id: text for each in entries if (text := _compare(tx, repository, each))}
-    return changed, differences
+    return changed, differences | dict.fromkeys(postdated, "is dated in the future")
 
 
 def _restrict(view: View, repository: str, entry: osv.Vulnerability) -> osv.Vulnerability:

@@ -445,3 +445,13 @@ async def test_a_deleted_organization_leaves_no_directory_to_import(site):
     await site.post(f"{ADMIN}/orgs/acme/remove", {"reason": "Team dissolved"})
     await site.export()
     assert [path.name for path in site.folder.glob("repos/*")] == ["hexpm"]
+
+
+async def test_an_import_refuses_an_advisory_that_is_dated_in_the_future(site):
+    await site.export()
+    record = ADVISORY | {"modified": "2999-01-01T00:00:00Z"}
+    (site.acme / ADVISORIES_FILE).write_text(json.dumps([record]))
+    output = await site.node("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+    assert output.code == 10
+    assert "is dated in the future" in output.out
+    assert (await site.mara.get(f"{ADMIN}/advisories")).value == []
