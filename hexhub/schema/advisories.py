@@ -47,6 +47,8 @@ class Advisory(Record, kw_only=True):
     cvss_rating: str | None = None
     references: tuple[Reference, ...] = ()
     affected: tuple[AffectedPackage, ...] = ()
+    dated_by_package_export: bool = False
+    """Whether `modified_at` is from a package export, and so says nothing about other packages."""
 
     @property
     def packages(self) -> tuple[str, ...]:

@@ -54,6 +54,8 @@ def put(
     entries: Sequence[osv.Vulnerability],
     now: datetime,
     hub_url: str = "",
+    *,
+    from_package_export: bool = False,
 ) -> list[str]:
     """Store advisories. Returns the ids of those that are new or changed."""
     changed: list[str] = []
@@ -62,7 +64,8 @@ def put(
     updates: list[tuple[Advisory, Advisory | None]] = []
     for entry in entries:
         before = tx.get(Advisory, entry.id)
-        row = _updated(before, _resolved(entry, before, upstreams, hub_url))
+        update = _updated_by_package_export if from_package_export else _updated
+        row = update(before, _resolved(entry, before, upstreams, hub_url))
         if row is None or row == before:
             continue
         tx.put(row)
@@ -91,13 +94,15 @@ def merge(
     entries: Sequence[osv.Vulnerability],
     partial: Set[str],
     now: datetime,
+    *,
+    from_package_export: bool = False,
 ) -> list[str]:
-    """Like `put`, for records from a mirror export, which cover only one upstream.
+    """Like `put`, for records from an export, which cover only one upstream or repository.
 
     The records whose ids are in `partial` do not cover all of its packages either.
     """
     merged = (_merged(tx.get(Advisory, e.id), e, upstream, e.id in partial) for e in entries)
-    return put(tx, origin, list(merged), now)
+    return put(tx, origin, list(merged), now, from_package_export=from_package_export)
 
 
 def _merged(
@@ -181,9 +186,30 @@ def assign_to_upstream(tx: Transaction, upstream: NamedUpstream, now: datetime) 
             )
 
 
+def _updated_by_package_export(
+    before: Advisory | None, entry: osv.Vulnerability
+) -> Advisory | None:
+    if before is not None and entry.modified_at < before.modified_at:
+        return None
+    if (row := _updated(before, entry)) is None:
+        return None
+    is_dated = (
+        before is None or before.dated_by_package_export or row.modified_at > before.modified_at
+    )
+    return msgspec.structs.replace(row, dated_by_package_export=is_dated)
+
+
+def _is_outdated(entry: osv.Vulnerability, stored: Advisory) -> bool:
+    if stored.dated_by_package_export:
+        covered = {(one.repository, one.package) for one in stored.affected}
+        if any((one.repository, one.package) not in covered for one in entry.affected):
+            return False
+    return entry.modified_at < stored.modified_at
+
+
 def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | None:
     """The row to store for an imported record, or None to ignore the record."""
-    if before is not None and entry.modified_at < before.modified_at:
+    if before is not None and _is_outdated(entry, before):
         return None  # an old export must not undo a correction
     if entry.affected:
         row = _row(entry)

@@ -31,7 +31,9 @@ def apply(
     restricted = [_restrict(tx, repository, each) for each in entries if each.id not in postdated]
     applicable = [each for each in restricted if each.affected]
     partial = {each.id for each in applicable}
-    changed = advisories.merge(tx, origin, repository, applicable, partial, now)
+    changed = advisories.merge(
+        tx, origin, repository, applicable, partial, now, from_package_export=True
+    )
     differences = {each.id: text for each in entries if (text := _compare(tx, repository, each))}
     return changed, differences | dict.fromkeys(postdated, "is dated in the future")
 

@@ -455,3 +455,25 @@ async def test_an_import_refuses_an_advisory_that_is_dated_in_the_future(site):
     assert output.code == 10
     assert "is dated in the future" in output.out
     assert (await site.mara.get(f"{ADMIN}/advisories")).value == []
+
+
+@pytest.mark.parametrize("exists", [False, True])
+async def test_an_imported_date_hides_no_advisory_of_another_package(site, exists):
+    await site.export()
+    if exists:
+        await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY]})
+    (site.acme / ADVISORIES_FILE).write_text(
+        json.dumps([ADVISORY | {"modified": "2026-02-01T00:00:00Z"}])
+    )
+    command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+    assert (await site.node(*command)).code == 0
+
+    withdrawn = ADVISORY | {"withdrawn": ADVISORY["modified"]}
+    await site.post(f"{ADMIN}/advisories", {"advisories": [withdrawn]})
+    (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
+    assert not stored["withdrawn"], "an older record about the same package is still ignored"
+
+    plug = {"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}
+    await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY | {"affected": [plug]}]})
+    (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
+    assert "hexpm/plug" in stored["packages"]
