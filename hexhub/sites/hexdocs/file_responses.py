@@ -10,6 +10,7 @@ from pathlib import PurePosixPath
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache.request_matcher import theme
@@ -91,7 +92,7 @@ def cache_scope(call: Call, place: DocsTarget) -> str:
 
 
 async def serve_file(
-    call: Call, place: DocsTarget, pack: Pack, entry: PackedFile, release: Release
+    call: Call, viewer: Viewer, place: DocsTarget, pack: Pack, entry: PackedFile, release: Release
 ) -> StreamResponse:
     """Serve a docs archive's file, or 304. Pages get rewritten links and the storage shim."""
     suffix = PurePosixPath(entry.path).suffix.lower().lstrip(".")
@@ -101,7 +102,7 @@ async def serve_file(
     etag, rewritten = entry.etag, None
     if (syntax := LINK_SYNTAX.get(content_type)) is not None:
         page = await package_links.offload(call, entry.size, partial(pack.read, entry))
-        page, targets = await package_links.rewrite(call, release, page, syntax)
+        page, targets = await package_links.rewrite(call, viewer, release, page, syntax)
         if script or targets:
             digest = hashlib.sha256(script + targets.encode()).hexdigest()[:8]
             etag, rewritten = f'{entry.etag[:-1]}-{digest}"', page

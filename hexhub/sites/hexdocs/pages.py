@@ -98,7 +98,7 @@ async def show(call: Call) -> StreamResponse:
         return generated.docs_config(call, place, releases, token)
     if path == "sitemap.xml" and version is None and access_tokens.is_open(call, repository):
         return await generated.sitemap(call, place, release)
-    return await _file(call, place, token, release, path)
+    return await _file(call, viewer, place, token, release, path)
 
 
 async def _admit(
@@ -155,7 +155,7 @@ def _is_version(text: str) -> bool:
 
 
 async def _file(
-    call: Call, place: DocsTarget, token: str | None, release: Release, path: str
+    call: Call, viewer: Viewer, place: DocsTarget, token: str | None, release: Release, path: str
 ) -> StreamResponse:
     raw = call.request.raw_path.partition("?")[0]
     if not path and not raw.endswith("/"):
@@ -169,8 +169,8 @@ async def _file(
     if entry is None and path.endswith(".md") and f"{path[:-3]}.html" in pack.entries:
         text = await docs_markdown.read_page(call, pack, release, path[:-3])
         return file_responses.serve_markdown(
-            call, place, await package_links.rewrite_markdown(call, release, text)
+            call, place, await package_links.rewrite_markdown(call, viewer, release, text)
         )
     if entry is None:
         raise NotFound(f"{place.name} {release.version} has no page {path[:200]}.")
-    return await file_responses.serve_file(call, place, pack, entry, release)
+    return await file_responses.serve_file(call, viewer, place, pack, entry, release)

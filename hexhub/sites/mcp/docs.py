@@ -74,7 +74,7 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
         text = await docs_markdown.read_page(call, pack, release, stem, enough)
         if stem == docs_references.EDOC_OVERVIEW and f"{EDOC_MODULES}.html" in pack.entries:
             text += "\n" + await docs_markdown.read_page(call, pack, release, EDOC_MODULES, enough)
-    text = await package_links.rewrite_markdown(call, release, text)
+    text = await package_links.rewrite_markdown(call, call.viewer, release, text)
     return f"{name} {release.version}: {url}\n\n{text}"
 
 

@@ -11,6 +11,7 @@ from hexhub.formats.configuration.key_presets import parse_permission
 from tests.hexhub import hubs
 from tests.hexhub.grants import MIX
 from tests.hexhub.packages import Requirement, docs, package
+from tests.support.packages import docs_archive
 
 READS = (
     "/repos/acme/packages/{}",
@@ -74,6 +75,20 @@ async def test_another_package_looks_missing_even_if_it_is_cached(boss, owner, s
         assert hidden.status == missing.status == (302 if path.endswith(".html") else 404)
         assert hidden.body.replace(b"core_x", b"core_y") == missing.body
     assert (await client.get("/api/auth?domain=repository&resource=acme")).status in (200, 204)
+
+
+@pytest.mark.parametrize("page", ["index.html", "index.md", "guide.md"])
+async def test_a_link_in_the_docs_does_not_reveal_another_package(boss, page):
+    url = "https://hexdocs.pm/core_x/A.html"
+    files = {"index.html": f'<main><a href="{url}">A</a></main>', "guide.md": f"[A]({url})"}
+    archive = docs_archive({name: text.encode() for name, text in files.items()})
+    await boss.post("/api/repos/acme/packages/core/releases/1.0.0/docs", data=archive)
+    narrow = await boss.hub.key("mara", "fetch:acme/core")
+    token = await exchange(narrow, "repository:acme")
+    wide = await boss.hub.key("mara", "fetch:acme/core", "fetch:acme/core_x")
+    for client in (narrow, boss, wide, token, narrow, boss):
+        text = (await client.get(f"/repos/acme/docs/core/1.0.0/{page}")).body.decode()
+        assert (url if client in (narrow, token) else "/repos/acme/docs/core_x/A.html") in text
 
 
 @pytest.mark.parametrize("wider", ["api:read", "repository:acme", "docs:acme", "mcp", "releases"])

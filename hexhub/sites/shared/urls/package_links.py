@@ -3,7 +3,8 @@
 Following such a link would disclose a private name, or open an unrelated package of the same name.
 
 All readers of a page share one cached response. The result therefore depends only on the page's own
-repository and the public one, which all of those readers can see.
+repository and the public one, which all of those readers can see. A key for named packages sees less
+of that repository, and never shares a cached response.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ from urllib.parse import quote
 import msgspec
 
 from hexhub.derived import change_counters
+from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Package, Release
@@ -63,7 +66,7 @@ async def offload(call: Call, size: int, work: Callable[[], T]) -> T:
 
 
 async def rewrite(
-    call: Call, release: Release, page: bytes, syntax: re.Pattern[bytes]
+    call: Call, viewer: Viewer, release: Release, page: bytes, syntax: re.Pattern[bytes]
 ) -> tuple[bytes, str]:
     """Point a page's hex.pm and hexdocs.pm links at this hub, for packages hosted here.
 
@@ -75,16 +78,16 @@ async def rewrite(
         links = syntax.finditer(page)
         return sorted({name for link in links for name, _ in _readings(link, release.repository)})
 
-    targets = await _resolve(call, release, await offload(call, len(page), linked_names))
+    targets = await _resolve(call, viewer, release, await offload(call, len(page), linked_names))
     if targets:
         replace = partial(_replace, release.repository, targets)
         page = await offload(call, len(page), partial(syntax.sub, replace, page))
     return page, " ".join(f"{name}={target.docs_url}" for name, target in targets.items())
 
 
-async def rewrite_markdown(call: Call, release: Release, text: str) -> str:
+async def rewrite_markdown(call: Call, viewer: Viewer, release: Release, text: str) -> str:
     """Return Markdown whose hex.pm and hexdocs.pm links to hosted packages point at this hub."""
-    page, _ = await rewrite(call, release, text.encode(), MARKDOWN)
+    page, _ = await rewrite(call, viewer, release, text.encode(), MARKDOWN)
     return page.decode()
 
 
@@ -121,8 +124,10 @@ def _replace(repository: str, targets: Mapping[str, _Target], link: re.Match[byt
     return link[0]
 
 
-async def _resolve(call: Call, release: Release, names: list[str]) -> dict[str, _Target]:
-    """Map the linked names to packages on this hub."""
+async def _resolve(
+    call: Call, viewer: Viewer, release: Release, names: list[str]
+) -> dict[str, _Target]:
+    """Map the linked names to the packages on this hub that the viewer may see."""
     visible = tuple(dict.fromkeys((release.repository, PUBLIC)))
     # ExDoc links to the OTP application, whose name can differ from the package's.
     declared = {name: each for each in release.requirements for name in (each.package, each.app)}
@@ -141,6 +146,8 @@ async def _resolve(call: Call, release: Release, names: list[str]) -> dict[str, 
                 return DocsTarget(requirement.repository, name, None) if valid else None
         with call.hub.store.view() as view:
             for repository in repositories:
+                if repository != PUBLIC and not viewers.may_see(view, viewer, repository, name):
+                    continue
                 exists = view.get(Package, repository, name) is not None
                 if exists and call.hub.source_of(repository, name) is PackageSource.HOSTED:
                     return DocsTarget(repository, name, None)
