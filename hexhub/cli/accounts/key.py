@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from typing import Any
 
 import click
 
@@ -90,6 +91,10 @@ def key_create(
     }
     value = options.request("POST", "/keys", body=body | owner)
     show(value, as_json, value["secret"])
+    _print_warnings(value)
+
+
+def _print_warnings(value: dict[str, Any]) -> None:
     for warning in value.get("warnings", ()):
         click.echo(f"warning: {warning}", err=True)
 
@@ -166,6 +171,7 @@ def key_grant(
     path = f"/keys/{quote_segment(name)}/permissions"
     value = options.request("POST", path, body=body | _owner(user_name, org))
     show(value, as_json, f"Permissions of {name}: {' '.join(value['key']['permissions'])}")
+    _print_warnings(value)
 
 
 @key.command("revoke")

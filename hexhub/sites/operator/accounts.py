@@ -261,7 +261,7 @@ async def revoke_key(call: Call, *, user: Query[str | None], org: Query[str | No
 
 
 @routes.post("/keys/{name}/permissions", allow=WRITE)
-@Spec(returns={"key": KEY})
+@Spec(returns={"key": KEY, "warnings": "[str]"})
 async def change_permissions(
     call: Call,
     *,
@@ -278,8 +278,9 @@ async def change_permissions(
     key = await hub.store.transact(
         change, operator_origin(call), owner, call.path["name"], permission, call.now
     )
+    warnings = await key_warnings.missing_dependencies(hub, key)
     with hub.store.view() as view:
-        return {"key": _key(view, key)}
+        return {"key": _key(view, key), "warnings": warnings}
 
 
 @routes.get("/keys/narrowed", allow=READ)

@@ -9,6 +9,7 @@ from hexhub.domain.lifecycle import package_moves
 from hexhub.errors import Invalid
 from hexhub.formats.configuration.key_presets import parse_permission
 from tests.hexhub import hubs
+from tests.hexhub.cli.commands import operated
 from tests.hexhub.grants import MIX
 from tests.hexhub.packages import Requirement, docs, package
 from tests.support.packages import docs_archive
@@ -115,6 +116,28 @@ async def test_missing_dependencies_are_listed_but_not_granted(boss):
     assert ("fetch:acme/web" in direct, "rebar3" in direct) == (True, False)
     assert "rebar3 would install the public package core" in indirect
     assert not await fetches(hubs.Person(boss.hub, "boss", created["secret"]), "web")
+
+
+async def test_missing_dependencies_follow_the_required_version(boss):
+    await publish(boss, "web", "core")
+    assert (await boss.publish(package("web", "2.0.0"), repository="acme")).status == 201
+    await publish(boss, "shop", "web")
+    assert "warnings" not in (await create(boss, "fetch:acme/web")).value
+    (warning,) = (await create(boss, "fetch:acme/web", "fetch:acme/shop")).value["warnings"]
+    assert "acme/core, a dependency of acme/web" in warning
+
+
+async def test_changing_a_key_lists_its_missing_dependencies(tmp_path):
+    async with operated(tmp_path) as node:
+        boss = await node.hub.user("boss")
+        await node.hub.organization("acme", boss)
+        for names in (["sdk"], ["core"], ["web", "core"]):
+            await publish(boss, *names)
+        await node.hub.key("boss", "fetch:acme/sdk")
+        grant = ("key", "grant", "test-2", "--user", "boss")
+        assert "cannot fetch acme/core" in (await node(*grant, "fetch:acme/web")).err
+        assert (await node(*grant, "fetch:acme/core")).err == ""
+        assert "cannot fetch acme/core" in (await node(*grant, "fetch:acme/core", "--remove")).err
 
 
 async def test_a_grant_stays_with_its_name_and_ends_with_the_membership(boss):

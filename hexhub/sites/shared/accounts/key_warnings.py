@@ -6,31 +6,48 @@ They are never added automatically, because a publisher could then widen the key
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 
 from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import packages
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.rules.package_sources import PackageSource
+from hexhub.errors import Malformed
+from hexhub.formats.packages import version
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, Key, Requirement
+from hexhub.schema import PUBLIC, Key, Release, Requirement
 
 
 async def missing_dependencies(hub: Hub, key: Key) -> list[str]:
-    """Follow the latest release of each package, and return one warning per missing dependency."""
-    pending = permissions.named_packages(Actor(key=key))
-    seen, warnings = set(pending), []
+    """Return one warning for each dependency that the packages' latest releases need and lack."""
+    named = permissions.named_packages(Actor(key=key))
+    pending: list[tuple[str, str, str | None]] = [(*package, None) for package in named]
+    covered, followed, warnings = set(named), set(), []
     while pending:
-        await asyncio.sleep(0)
-        repository, name = pending.pop(0)
-        latest = (await hub.releases.get(repository, name)).latest
-        for needed in latest.requirements if latest else ():
+        repository, name, requirement = pending.pop(0)
+        releases = await hub.releases.get(repository, name)
+        release = await asyncio.to_thread(_select_release, releases.all, requirement)
+        if release is None or (repository, name, release.version) in followed:
+            continue
+        followed.add((repository, name, release.version))
+        for needed in release.requirements:
             dependency = (needed.repository, needed.package)
-            if needed.repository == PUBLIC or dependency in seen:
-                continue
-            seen.add(dependency)
-            warnings.append(await _describe(hub, repository, name, needed))
+            if needed.repository != PUBLIC and dependency not in covered:
+                covered.add(dependency)
+                warnings.append(await _describe(hub, repository, name, needed))
             if needed.repository == repository:
-                pending.append(dependency)
+                pending.append((*dependency, needed.requirement))
     return warnings
+
+
+def _select_release(newest_first: list[Release], requirement: str | None) -> Release | None:
+    """Return the latest release that matches the requirement, or else the latest of all."""
+    if requirement is not None:
+        with suppress(Malformed):
+            matches = version.Requirement.parse(requirement).matches
+            found = [each for each in newest_first if matches(version.Version.parse(each.version))]
+            return packages.latest(found or newest_first)
+    return packages.latest(newest_first)
 
 
 async def _describe(hub: Hub, repository: str, name: str, needed: Requirement) -> str:
