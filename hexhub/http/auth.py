@@ -234,6 +234,7 @@ def token_actor(call: Call, token: str) -> Actor:
         raise refusal if known else unknown_credential_error(call, refusal)
     if actor.token.session is not None:
         hub.counters.session_use(actor.token.session, call.now, call.ip, call.user_agent)
+    call.sender = actor
     return actor
 
 
@@ -272,6 +273,7 @@ def _key_owner(call: Call, secret: str) -> Actor:
         raise RevokedKey(_inactive_key_message(rows[0], call.now))
     if len(rows) == 1:  # a job's IP address is not disclosed to every owner that names the job
         hub.counters.key_use(actor.key, call.now, call.ip, call.user_agent)
+    call.sender = actor
     return actor
 
 

@@ -57,7 +57,10 @@ class Call:
     ignores_credential: bool = False
     """Whether the response is the same for every `Authorization` header, valid or not."""
     sender: Actor = NOBODY
-    """The owner of a download's credential, even if the route ignores it. It authorizes nothing."""
+    """The owner of a valid key or token, even if the route ignores or refuses it.
+
+    It is for the request log and the download history, and authorizes nothing.
+    """
     download: DownloadedRelease | None = None
     """The release that cache hits of this response add to the download history."""
     rate_limited: bool = False

@@ -3,7 +3,8 @@
 import json
 from contextlib import ExitStack
 
-from tests.end_to_end.test_read_replicas import Cluster, package
+from tests.end_to_end.test_read_replicas import Cluster, exchange, package
+from tests.hexhub.packages import docs
 from tests.support.polling import until
 
 PATHS = [
@@ -72,3 +73,28 @@ def test_every_member_lists_every_download(tmp_path):
         download_all(nodes[-1], create_key(nodes[-1], "shutdown"))
         assert nodes.pop().stop() == 0
         wait_until_listed()
+
+
+def test_the_request_log_names_the_key_of_requests_that_the_history_omits(tmp_path):
+    with ExitStack() as stack:
+        cluster = Cluster(stack, tmp_path, 1, {"LOG_FORMAT": "json"})
+        node, upload = cluster.voter, "/api/repos/acme/packages/inner/releases/1.0.0/docs"
+        assert node.request("POST", upload, key=cluster.key, body=docs()).status == 201
+        key = node.create_key("mara", "fetch:acme/inner", name="leaked")
+        statuses = {
+            "/repos/acme/docs/inner/1.0.0/index.html": 200,
+            "/sources/-/platforms/linux-x64/nifs/acme:inner/1.0.0": 200,
+            "/repos/acme/tarballs/outer-1.0.0.tar": 404,
+        }
+        for credential in (key, exchange(node, key)):
+            for path, status in statuses.items():
+                assert node.request("GET", path, key=credential).status == status, path
+
+        def logged():
+            lines = node.log_text().rpartition("\n")[0].splitlines()
+            rows = (json.loads(line) for line in lines if '"event": "request"' in line)
+            paths = (*statuses, "/api/oauth/token")
+            return [(row["actor"], row.get("key")) for row in rows if row["path"] in paths]
+
+        until(lambda: len(logged()) == 7, "every request is logged")
+        assert set(logged()) == {("mara", "leaked")}
