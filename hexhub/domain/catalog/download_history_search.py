@@ -25,6 +25,8 @@ PAGE_SIZE_MAX = 1000
 SCANNED_MAX = 3000
 """The number of rows that one page examines. Its cursor continues the search."""
 _CURSOR = re.compile(r"(\w{1,255})/([-+.\w]{1,32})/([0-9a-f]{16})", re.ASCII)
+_PACKAGE = re.compile(r"([-.\w]+/)?\w+", re.ASCII)
+_VERSION = re.compile(r"\d[-+.\w]*", re.ASCII)
 
 PERMANENT_LIMITS = (
     "Anonymous downloads, invalid credentials, and copies from a client's or proxy's cache are "
@@ -34,6 +36,10 @@ PERMANENT_LIMITS = (
     "Nodes buffer downloads for a few seconds, or until they have a quorum. A crash, or a stop "
     "without a quorum, loses the buffer.",
     "The IP address is recorded once a day. The request log has the others.",
+)
+MOVE_LIMIT = (
+    "If this package was moved, its earlier downloads have the old repository. "
+    "To include them, omit the repository."
 )
 
 
@@ -91,8 +97,7 @@ def search(
     `days` is the configured retention period. A hub administrator sees every row only with
     `hub_wide`, because that role gives no access outside the administration pages.
     """
-    if wanted.user and wanted.org:
-        raise BadRequest("Filter by a user or by an organization, not both.")
+    _validate(wanted)
     accounts = _visible_accounts(view, viewer, hub_wide=hub_wide)
     if accounts is None:
         _require_known_owner(view, wanted)
@@ -107,7 +112,19 @@ def search(
             entries.append(_entry(row))
     gaps = list(view.scan(DownloadGap))
     limits = list(_describe_limits(view, days, gaps, sees_all=accounts is None))
+    if "/" in wanted.package:
+        limits.insert(0, MOVE_LIMIT)
     return Page(entries, cursor, sum(gap.dropped for gap in gaps), limits)
+
+
+def _validate(wanted: Filter) -> None:
+    """A filter that can never match must not look like a release without downloads."""
+    if wanted.user and wanted.org:
+        raise BadRequest("Filter by a user or by an organization, not both.")
+    if wanted.package and not _PACKAGE.fullmatch(wanted.package):
+        raise BadRequest("Write the package as NAME or REPOSITORY/NAME, such as acme/core.")
+    if wanted.version and not _VERSION.fullmatch(wanted.version):
+        raise BadRequest("Enter one exact version, such as 1.4.0, or omit it to list all versions.")
 
 
 def _visible_accounts(view: View, viewer: Viewer, *, hub_wide: bool) -> list[str] | None:

@@ -205,6 +205,24 @@ async def test_pages_link_to_the_history_and_show_user_text_as_text(hub):
         assert (await browser.get(f"{ADMIN_PAGE}?{query}")).status == 422
 
 
+async def test_a_filter_that_cannot_match_is_refused(hub):
+    await hub.user("mara", password=PASSWORD)
+    browser = await sign_in(hub, "mara")
+    for query in (
+        *(f"version={text}" for text in ("%3D%3D+1.4.0", "~>+1.4", "v1.4.0")),
+        *(f"package={text}" for text in ("acme:core", "hexpm:acme/core", "acme/", "core@1.4.0")),
+    ):
+        assert (await browser.get(f"{PAGE}?{query}")).status == 422, query
+    assert (await browser.get(f"{PAGE}?package=a-b.c/Core&version=1.0.0-rc.1%2Bx")).status == 200
+
+
+async def test_a_result_for_one_repository_states_that_it_omits_a_move(hub):
+    await hub.user("mara", password=PASSWORD)
+    browser = await sign_in(hub, "mara")
+    assert "was moved" in (await browser.get(f"{PAGE}?package=acme/core")).text
+    assert "was moved" not in (await browser.get(f"{PAGE}?package=core")).text
+
+
 @pytest.mark.release
 async def test_a_reader_process_reports_its_hits(tmp_path):
     async with hubs.running(tmp_path, face=hubs.FACES[-1]) as hub:
