@@ -1,4 +1,4 @@
-"""With real mix, the `fetch` preset only fetches, and the `publish` preset also publishes."""
+"""What real mix can fetch and publish with each key preset."""
 
 from __future__ import annotations
 
@@ -45,3 +45,29 @@ def test_presets_fetch_and_publish(node, mara, tmp_path, org, owner):
         developer.run(project, "hex.repo", "add", org, f"{node.url}/repos/{org}", *trust)
         developer.run(project, "deps.get")
         assert "ledger 1.1.0" in (project / "deps/ledger/lib/ledger.ex").read_text()
+
+
+@pytest.mark.parametrize(
+    ("org", "owner"),
+    [("mill", ("--org", "mill")), ("quarry", ("--user", "mara"))],
+    ids=["org", "user"],
+)
+def test_a_publish_only_key_publishes_and_retires_but_cannot_revert(
+    node, mara, tmp_path, org, owner
+):
+    node.create_organization(org, "mara")
+    key = node.command("key", "create", "ci", *owner, "--preset", "publish-only")
+    mix = Mix(tmp_path / "home", {"HEX_API_URL": f"{node.url}/api", "HEX_API_KEY": key})
+    project, target = write_project(tmp_path, "ledger", "1.0.0"), ("--organization", org)
+
+    mix.run(project, "hex.publish", "--yes", *target)
+    mix.run(project, "hex.retire", "ledger", "1.0.0", "other", "--message", "old", *target)
+    assert (
+        "key not authorized"
+        in mix.try_run(project, "hex.publish", "--revert", "1.0.0", *target).text
+    )
+
+    release = node.request(
+        "GET", f"/api/repos/{org}/packages/ledger/releases/1.0.0", key=mara
+    ).json()
+    assert (release["has_docs"], release["retirement"]["message"]) == (True, "old")

@@ -133,6 +133,24 @@ def test_a_read_only_key_cannot_publish(node: RunningNode, mara: str) -> None:
     assert upload.reply.field("message") == "key not authorized for this action"
 
 
+@pytest.mark.parametrize("owner", [("--org", "acme"), ("--user", "mara")], ids=["org", "user"])
+def test_a_publish_only_key_publishes_and_retires_but_cannot_revert(
+    node: RunningNode, acme: str, owner: tuple[str, str]
+) -> None:
+    key = node.command("key", "create", "release", *owner, "--preset", "publish-only")
+    plugin, name = Rebar3Hex(node, key), f"spruce_{owner[1]}"
+    for version in ("1.0.0", "1.1.0"):
+        plugin.must_publish(name, _package(name, version), acme)
+    archive = docs_archive({"index.html": b"<p>spruce</p>"})
+    assert plugin.publish_docs(name, "1.1.0", archive, acme).status == 201
+    path = f"/repos/acme/packages/{name}/releases/1.1.0"
+    assert (
+        plugin.call("POST", f"{path}/retire", {"reason": "other", "message": "old"}).status == 204
+    )
+    for reverted in (path, f"{path}/docs"):
+        assert plugin.call("DELETE", reverted).status == 401
+
+
 def test_a_non_owner_cannot_publish_to_an_existing_package(
     node: RunningNode, plugin: Rebar3Hex
 ) -> None:
