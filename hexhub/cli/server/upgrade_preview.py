@@ -110,11 +110,13 @@ async def _evaluate_rules(config: Config, view: View) -> Preview:
 def actions_after(installed: str) -> Iterator[RequiredAction]:
     """Read the actions of every later release from the manual, as plain text."""
     page = (resources.files("hexhub") / "manual_pages" / PAGE).read_text("utf-8")
-    page = re.sub(r"\[([^]]+)\]\([^)]+\)", r"\1", page).replace("**", "")
-    for release, section in re.findall(r"^## Upgrade to (\S+)\n(.*?)(?=^## )", page, re.M | re.S):
-        if release_order(release) > release_order(installed):
-            _header, *rows = re.findall(r"^\| (.+?) \| (.+?) \|", section, re.M)
-            yield from (RequiredAction(release, *row) for row in rows)
+    page = re.sub(r"\[([^][]+)\]\([^()]+\)", r"\1", page).replace("**", "")
+    for section in page.split("\n## "):
+        heading, *lines = section.splitlines()
+        release = heading.removeprefix("Upgrade to ")
+        if release != heading and release_order(release) > release_order(installed):
+            _header, *rows = (line.strip("| ").split(" | ") for line in lines if line[:2] == "| ")
+            yield from (RequiredAction(release, *row[:2]) for row in rows)
 
 
 def _describe_migration(found: Plan) -> Iterator[str]:
