@@ -17,7 +17,7 @@ STOLEN = "the attacker's password"
 
 def commands(heading):
     section = PAGE.read_text().partition(f"## {heading}\n")[2].partition("\n## ")[0]
-    section = section.replace("NAME", "olaf").replace("KEY", "test")
+    section = section.replace("KEY_NAME", "test").replace("NAME", "olaf")
     return map(shlex.split, re.findall(r"^ *(?:.+\| )?hexhub (.+)$", section, re.MULTILINE))
 
 
