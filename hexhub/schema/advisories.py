@@ -49,6 +49,8 @@ class Advisory(Record, kw_only=True):
     affected: tuple[AffectedPackage, ...] = ()
     dated_by_package_export: bool = False
     """Whether `modified_at` is from a package export, and so says nothing about other packages."""
+    package_export_dates: tuple[tuple[str, datetime], ...] = ()
+    """For each repository, the date of the newest record that was imported from its export."""
 
     @property
     def packages(self) -> tuple[str, ...]:

@@ -213,6 +213,8 @@ def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | No
         return None  # an old export must not undo a correction
     if entry.affected:
         row = _row(entry)
+        if before is not None:
+            row = msgspec.structs.replace(row, package_export_dates=before.package_export_dates)
         for one in before.affected if before else ():
             if one.moved_from is not None:  # the record still names the earlier repository
                 row = _with_copies(row, one.moved_from, one.package, one.repository)

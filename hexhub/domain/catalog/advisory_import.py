@@ -9,6 +9,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+import msgspec
+
 from cluster import Transaction, View
 from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import Origin
@@ -28,14 +30,40 @@ def apply(
     """Return the IDs of the changed advisories, and the remaining differences by ID."""
     # A future date would make the hub ignore every genuine record with that ID until then.
     postdated = {each.id for each in entries if each.modified_at > now + CLOCK_SKEW_MAX}
-    restricted = [_restrict(tx, repository, each) for each in entries if each.id not in postdated]
+    current = [
+        each
+        for each in entries
+        if each.id not in postdated and not _is_superseded(tx, repository, each)
+    ]
+    restricted = [_restrict(tx, repository, each) for each in current]
     applicable = [each for each in restricted if each.affected]
     partial = {each.id for each in applicable}
     changed = advisories.merge(
         tx, origin, repository, applicable, partial, now, from_package_export=True
     )
+    for each in current:
+        if each.id in partial:
+            _record_date(tx, repository, each)
     differences = {each.id: text for each in entries if (text := _compare(tx, repository, each))}
     return changed, differences | dict.fromkeys(postdated, "is dated in the future")
+
+
+def _is_superseded(view: View, repository: str, entry: osv.Vulnerability) -> bool:
+    """Whether a newer record was already imported from an export of this repository."""
+    stored = view.get(Advisory, entry.id)
+    newest = dict(stored.package_export_dates).get(repository) if stored else None
+    return newest is not None and entry.modified_at < newest
+
+
+def _record_date(tx: Transaction, repository: str, entry: osv.Vulnerability) -> None:
+    """Store the record's own date, because a shared advisory's `modified_at` does not advance."""
+    stored = tx.get(Advisory, entry.id)
+    if stored is None or entry.modified_at < stored.modified_at:
+        return
+    dates = dict(stored.package_export_dates) | {repository: entry.modified_at}
+    row = msgspec.structs.replace(stored, package_export_dates=tuple(sorted(dates.items())))
+    if row != stored:
+        tx.put(row)
 
 
 def _restrict(view: View, repository: str, entry: osv.Vulnerability) -> osv.Vulnerability:

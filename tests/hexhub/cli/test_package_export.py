@@ -477,3 +477,19 @@ async def test_an_imported_date_hides_no_advisory_of_another_package(site, exist
     await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY | {"affected": [plug]}]})
     (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
     assert "hexpm/plug" in stored["packages"]
+
+
+async def test_an_older_export_does_not_undo_the_correction_of_a_shared_advisory(site):
+    await site.export()
+    (core,) = ADVISORY["affected"]
+    plug = {"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}
+    await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY | {"affected": [plug]}]})
+    older = ADVISORY | {"affected": [core | {"versions": ["0.1.0"]}]}
+    corrected = ADVISORY | {"modified": "2026-02-01T00:00:00Z"}
+    command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+
+    for record, expected in [(older, 0), (corrected, 1), (older, 1), (older, 1)]:
+        (site.acme / ADVISORIES_FILE).write_text(json.dumps([record]))
+        assert (await site.node(*command)).code == 0
+        release = (await site.mara.get("/api/repos/acme/packages/core/releases/1.0.0")).value
+        assert len(release.get("security_advisories", [])) == expected
