@@ -66,6 +66,8 @@ def put(
         before = tx.get(Advisory, entry.id)
         update = _updated_by_package_export if from_package_export else _updated
         row = update(before, _resolved(entry, before, upstreams, hub_url))
+        if row is not None and before is not None and not from_package_export:
+            row = _with_newer_exports(row, before)
         if row is None or row == before:
             continue
         tx.put(row)
@@ -197,6 +199,24 @@ def _updated_by_package_export(
         before is None or before.dated_by_package_export or row.modified_at > before.modified_at
     )
     return msgspec.structs.replace(row, dated_by_package_export=is_dated)
+
+
+def _with_newer_exports(row: Advisory, before: Advisory) -> Advisory:
+    """Keep a record from weakening a newer one that a package export has for the same package."""
+    newer = {name for name, date in before.package_export_dates if date > row.modified_at}
+    named = {(one.repository, one.package) for one in row.affected if one.repository in newer}
+    retained = [one for one in before.affected if (one.repository, one.package) in named]
+    if not retained or before.withdrawn_at is not None:
+        return row
+    severest = max(row, before, key=lambda each: osv.RATINGS.index(each.cvss_rating or "none"))
+    return msgspec.structs.replace(
+        row,
+        withdrawn_at=None,
+        cvss_vector=severest.cvss_vector,
+        cvss_score=severest.cvss_score,
+        cvss_rating=severest.cvss_rating,
+        affected=row.affected + tuple(one for one in retained if one not in row.affected),
+    )
 
 
 def _is_outdated(entry: osv.Vulnerability, stored: Advisory) -> bool:

@@ -493,3 +493,27 @@ async def test_an_older_export_does_not_undo_the_correction_of_a_shared_advisory
         assert (await site.node(*command)).code == 0
         release = (await site.mara.get("/api/repos/acme/packages/core/releases/1.0.0")).value
         assert len(release.get("security_advisories", [])) == expected
+
+
+@pytest.mark.parametrize(
+    "change", [{"database_specific": {"severity": "LOW"}}, {"withdrawn": ADVISORY["modified"]}]
+)
+async def test_an_older_record_that_names_more_packages_does_not_undo_an_export(site, change):
+    await site.export()
+    (site.acme / ADVISORIES_FILE).write_text(
+        json.dumps([ADVISORY | {"modified": "2026-02-01T00:00:00Z"}])
+    )
+    command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+    assert (await site.node(*command)).code == 0
+    (core,) = ADVISORY["affected"]
+    plug = {"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}
+    record = ADVISORY | {"affected": [core | {"versions": ["0.1.0"]}, plug]} | change
+
+    for modified, applies in [("01", True), ("01", True), ("03", False)]:
+        record["modified"] = f"2026-{modified}-01T00:00:00Z"
+        await site.post(f"{ADMIN}/advisories", {"advisories": [record]})
+        (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
+        release = (await site.mara.get("/api/repos/acme/packages/core/releases/1.0.0")).value
+        assert "hexpm/plug" in stored["packages"]
+        assert ((stored["rating"], stored["withdrawn"]) == ("high", False)) == applies
+        assert bool(release.get("security_advisories")) == applies
