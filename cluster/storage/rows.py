@@ -117,6 +117,8 @@ class RowReader:
     def leave(self) -> None:
         """End this reader's read transaction."""
         self._env.leave(self._txn)
+        # LMDB frees the reader slot only with this object, and a closed view can live much longer.
+        del self._txn
 
 
 class RowWriter:

@@ -310,3 +310,14 @@ async def test_a_disk_without_room_refuses_writes_and_serves_reads(
         assert view.count(Note) == 1
     monkeypatch.undo()
     await node.store.transact(put, Note(shelf="a", title="u"))
+
+
+async def test_closed_views_that_are_still_referenced_use_no_reader_slot(node: Node) -> None:
+    """A waiting request, or an exception's traceback, refers to its view. LMDB has 512 slots."""
+    await node.store.transact(increment, "c")
+    closed = []
+    for _ in range(2000):
+        with node.store.view() as view:
+            assert next(iter(view.scan(Counter))).value == 1
+        closed.append(view)
+    assert await node.store.transact(increment, "c") == 2
