@@ -37,6 +37,8 @@ class HubDetection:
         self._misses = 0
         self._served = -1
         """The number of valid responses after the last attempt."""
+        self._entries = -1
+        """The number of valid registry entries after the last miss."""
 
     @property
     def is_hub(self) -> bool:
@@ -50,10 +52,11 @@ class HubDetection:
         try:
             key = await self._upstream.probe_public_key()
         except NotFound:
-            # A proxy whose hub is stopped responds like this too, but it does not serve files
-            # between many attempts. One with a faulty backend may, so this is never final, and
-            # never outweighs a key that was received earlier.
-            self._misses += 1
+            # A proxy whose hub is stopped responds like this too, but it does not serve registry
+            # entries between many attempts. One with a faulty backend may, so this is never final,
+            # and never outweighs a key that was received earlier.
+            self._misses += self._upstream.valid_entries != self._entries
+            self._entries = self._upstream.valid_entries
             if self._result is None and self._misses >= MISSES_MAX:
                 await self._record(is_hub=False)
         except HubError:

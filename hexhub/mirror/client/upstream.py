@@ -152,6 +152,8 @@ class Upstream:
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
         self.valid_responses = 0
         """The repository files that passed verification or were unchanged."""
+        self.valid_entries = 0
+        """Those of them that are a package's registry entry."""
         self.spool = spool
         self._slots = ConnectionSlots(settings.connections)
         self._client = http_client.Client(
@@ -218,6 +220,7 @@ class Upstream:
                     fetched = await self._tracked_request(site, path, stack, size_max, headers)
                 result = await self._consume(fetched, take) if fetched else None
             self.valid_responses += site == "repo"
+            self.valid_entries += site == "repo" and path.startswith("packages/")
             return result
 
         try:

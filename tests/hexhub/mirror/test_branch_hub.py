@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 
@@ -10,7 +11,7 @@ from aiohttp.web import Response
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
-from hexhub.errors import NotFound
+from hexhub.errors import HubError, NotFound
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
@@ -138,11 +139,18 @@ async def test_the_lists_of_a_paused_hub_prove_no_absence(world, rules):
         assert await gate(world.branch.hub.nobody, "oak", version) == {expected}
 
 
-async def detect(node, attempts):
+async def ignore(_):
+    pass
+
+
+async def detect(node, attempts, *, serves_entries=True):
     mirror = node.hub.hub.mirror
     (probe,) = [task for task in mirror.tasks() if task.name == "upstream_probe"]
     for _ in range(attempts):
         await mirror.verified.lists(timedelta())
+        if serves_entries:
+            with suppress(HubError):
+                await mirror.upstream.fetch("repo", "packages/oak", ignore, size_max=1 << 20)
         await probe.step()
     return mirror.detection.is_hub
 
@@ -160,6 +168,12 @@ async def test_a_key_that_was_missing_can_still_prove_a_hub(world, monkeypatch):
 
 def missing_key(*_):
     raise NotFound
+
+
+async def test_a_proxy_that_serves_no_entry_and_no_key_does_not_disprove_a_hub(world, monkeypatch):
+    monkeypatch.setattr(repo, "_pem_response", missing_key)
+    node = await world.start_branch(world.central, "new")
+    assert await detect(node, 2 * MISSES_MAX, serves_entries=False)
 
 
 async def test_a_missing_key_does_not_lift_a_central_block_after_a_restart(world, monkeypatch):
