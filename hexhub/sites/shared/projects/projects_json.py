@@ -7,6 +7,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 from urllib.parse import quote
 
+from cluster import View
+from hexhub.derived import table_scans
 from hexhub.domain.projects import projects
 from hexhub.formats.packages.version import Requirement
 from hexhub.hub import Hub
@@ -95,17 +97,15 @@ async def find_usages(
     requirement: Requirement | None = None,
 ) -> list[dict[str, Any]]:
     """List the project branches in these organizations that use a package."""
-    found = []
-    with hub.store.view() as view:
-        for n, (lock, row) in enumerate(
-            projects.locks_using(view, repository, package, requirement), 1
-        ):
-            if lock.organization in organizations:
-                found.append(
-                    serialize_branch(hub, lock) | {"package": package, "version": row.version}
-                )
-            if n % TURN == 0:
-                await asyncio.sleep(0)
+
+    def read(view: View) -> list[dict[str, Any]]:
+        return [
+            serialize_branch(hub, lock) | {"package": package, "version": row.version}
+            for lock, row in projects.locks_using(view, repository, package, requirement)
+            if lock.organization in organizations
+        ]
+
+    found = await table_scans.read_in_thread(hub.store, read)
     return sorted(found, key=lambda each: (each["organization"], each["project"], each["ref"]))
 
 
