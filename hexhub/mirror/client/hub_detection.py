@@ -58,6 +58,10 @@ class HubDetection:
             self._misses += self._upstream.valid_entries != self._entries
             self._entries = self._upstream.valid_entries
             if self._result is None and self._misses >= MISSES_MAX:
+                structlog.get_logger().warning(
+                    "the upstream has no public key, so it is not treated as a hub; "
+                    "if it is one, make its proxy forward /repo/public_key"
+                )
                 await self._record(is_hub=False)
         except HubError:
             pass
