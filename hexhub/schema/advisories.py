@@ -55,4 +55,4 @@ class Advisory(Record, kw_only=True):
     @property
     def packages(self) -> tuple[str, ...]:
         """Index values: `repository/package` of each affected package."""
-        return tuple(f"{one.repository}/{one.package}" for one in self.affected)
+        return tuple(dict.fromkeys(f"{one.repository}/{one.package}" for one in self.affected))

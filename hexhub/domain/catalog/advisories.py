@@ -202,10 +202,9 @@ def _updated_by_package_export(
 
 
 def _with_newer_exports(row: Advisory, before: Advisory) -> Advisory:
-    """Keep a record from weakening a newer one that a package export has for the same package."""
+    """Keep a record from weakening a newer one that was imported from a package export."""
     newer = {name for name, date in before.package_export_dates if date > row.modified_at}
-    named = {(one.repository, one.package) for one in row.affected if one.repository in newer}
-    retained = [one for one in before.affected if (one.repository, one.package) in named]
+    retained = [one for one in before.affected if one.repository in newer]
     if not retained or before.withdrawn_at is not None:
         return row
     severest = max(row, before, key=lambda each: osv.RATINGS.index(each.cvss_rating or "none"))

@@ -517,3 +517,18 @@ async def test_an_older_record_that_names_more_packages_does_not_undo_an_export(
         assert "hexpm/plug" in stored["packages"]
         assert ((stored["rating"], stored["withdrawn"]) == ("high", False)) == applies
         assert bool(release.get("security_advisories")) == applies
+
+
+async def test_an_older_record_about_another_package_does_not_remove_an_exported_one(site):
+    await site.export()
+    plug = {"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}
+    feed = {"advisories": [ADVISORY | {"affected": [plug]}]}
+    await site.post(f"{ADMIN}/advisories", feed)
+    (site.acme / ADVISORIES_FILE).write_text(
+        json.dumps([ADVISORY | {"modified": "2026-02-01T00:00:00Z"}])
+    )
+    command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+    assert (await site.node(*command)).code == 0
+    await site.post(f"{ADMIN}/advisories", feed)
+    (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
+    assert sorted(stored["packages"]) == ["acme/core", "hexpm/plug"]
