@@ -207,14 +207,17 @@ def _with_newer_exports(row: Advisory, before: Advisory) -> Advisory:
     retained = [one for one in before.affected if one.repository in newer]
     if not retained or before.withdrawn_at is not None:
         return row
-    severest = max(row, before, key=lambda each: osv.RATINGS.index(each.cvss_rating or "none"))
+    # The gate and the rules treat an unrated advisory as high.
+    severest = max(row, before, key=lambda each: osv.RATINGS.index(each.cvss_rating or "high"))
+    affected = dict.fromkeys((*row.affected, *retained))
     return msgspec.structs.replace(
         row,
         withdrawn_at=None,
         cvss_vector=severest.cvss_vector,
         cvss_score=severest.cvss_score,
         cvss_rating=severest.cvss_rating,
-        affected=row.affected + tuple(one for one in retained if one not in row.affected),
+        affected=tuple(sorted(affected, key=lambda one: (one.repository, one.package))),
+        package_export_dates=before.package_export_dates,
     )
 
 

@@ -532,3 +532,16 @@ async def test_an_older_record_about_another_package_does_not_remove_an_exported
     await site.post(f"{ADMIN}/advisories", feed)
     (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
     assert sorted(stored["packages"]) == ["acme/core", "hexpm/plug"]
+
+
+async def test_an_export_does_not_lower_an_unrated_advisory_of_another_package(site):
+    await site.export()
+    low = {"modified": "2026-02-01T00:00:00Z", "database_specific": {"severity": "LOW"}}
+    (site.acme / ADVISORIES_FILE).write_text(json.dumps([ADVISORY | low]))
+    command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+    assert (await site.node(*command)).code == 0
+    plug = {"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}
+    unrated = ADVISORY | {"affected": [plug], "database_specific": {}}
+    await site.post(f"{ADMIN}/advisories", {"advisories": [unrated]})
+    (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
+    assert (stored["rating"], stored["packages"]) == (None, ["acme/core", "hexpm/plug"])
