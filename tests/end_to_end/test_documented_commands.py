@@ -41,6 +41,9 @@ UPSTREAM_RELEASES = (
     ("plug", "1.16.0"),
     ("rebar3_hex", "7.0.0"),
 )
+BLOCK_OR_TABLE = re.compile(
+    r"^ *```\w*\n(.*?)^ *```|^\| Command \| Effect \|\n((?:\|[^\n]*\n)+)", re.M | re.S
+)
 POLICY = {"repositories": [{"repository": "hexpm", "cooldown": "7d"}]}
 LOCK = '%{{"jason": {{:hex, :jason, "1.4.5", "{}", [:mix], [], "hexpm", "{}"}}}}\n'
 
@@ -50,7 +53,10 @@ def _blocks() -> Iterator[tuple[str, str]]:
     for page in PAGES:
         text = (ROOT / "docs" / f"{page}.md").read_text("utf-8")
         for section in re.split(r"^##+ .*", text, flags=re.M):
-            blocks = re.findall(r"^ *```\w*\n(.*?)^ *```", section, flags=re.M | re.S)
+            blocks = [
+                block or "".join(re.findall(r"^\|([^|]+)", table, flags=re.M)).replace("`", "\n")
+                for block, table in BLOCK_OR_TABLE.findall(section)
+            ]
             lines = [
                 line
                 for line in map(str.strip, "".join(blocks).splitlines())
@@ -131,7 +137,7 @@ def test_a_documented_command_block_succeeds(lab: Lab, block: str) -> None:
     if "org create" not in text:
         lab.hub.create_organization(f"acme{number}", admin="admin")
         lab.hub.create_organization(f"zenith{number}", admin="admin")
-        for name, version in (("core", "2.1.0"), ("acorn", "1.0.0")):
+        for name, version in (("core", "2.1.0"), ("acorn", "1.0.0"), ("client", "1.0.0")):
             release = tarball(name, version, mix_project(name, version))
             lab.hub.must_publish(release, lab.key, f"acme{number}")
     text = text.replace("https://hub.example.com", lab.upstream.url)
