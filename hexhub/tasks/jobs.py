@@ -161,11 +161,12 @@ class Jobs:
             summary = "An unexpected error occurred. See the node's log."
         finally:
             writing.cancel()
-            await asyncio.gather(writing, return_exceptions=True)
+        # Recorded before the next await, so that another change of the row does not cancel again.
         now = self._now()
         progress.job = msgspec.structs.replace(
             progress.job, state=state, said=summary, seen_at=now, ended_at=now
         )
+        await asyncio.gather(writing, return_exceptions=True)
         with suppress(TimeoutError):
             async with asyncio.timeout(FINAL_WRITE_TIMEOUT_S):
                 await self._write(progress.job)
@@ -203,7 +204,7 @@ class Jobs:
                     if key[0] in _access_keys(progress.job):
                         progress.moved.set()
             task = self._running.get(key[0]) if record is Job else None
-            if task is None:
+            if task is None or self._active[key[0]].job.ended_at is not None:
                 continue
             with self._store.view() as view:
                 row = view.get(Job, key[0])

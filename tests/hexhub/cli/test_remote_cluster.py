@@ -285,6 +285,25 @@ async def test_a_stopped_job_is_not_a_success(pair, monkeypatch):
     assert "stopped on node b" in result.err
 
 
+async def test_a_progress_write_after_a_stop_does_not_lose_the_job(pair, monkeypatch):
+    runner = pair.b.hub.jobs
+
+    async def write_late(progress):
+        running = progress.job
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await runner._write(msgspec.structs.replace(running, done=1))
+            await asyncio.sleep(0.05)  # the change notification arrives meanwhile
+
+    monkeypatch.setattr(runner, "_write_progress", write_late)
+    id = await runner.begin(OPERATOR, "release.scan", "", lambda _: asyncio.Event().wait())
+    progress = runner.progress_of(id)
+    assert (await pair("job", "stop", id)).code == 0
+    await progress.ended.wait()
+    assert progress.job.state == "stopped"
+
+
 @pytest.mark.parametrize("fate", ["restarted", "unreachable", "removed", "finished"])
 async def test_a_job_lost_with_its_node_is_not_a_success(pair, fate, monkeypatch):
     job = msgspec.structs.replace(pair.b.hub.jobs.new_job("compact", ""), command=True)
