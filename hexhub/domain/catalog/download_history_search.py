@@ -130,7 +130,7 @@ def _validate(wanted: Filter) -> None:
 def _visible_accounts(view: View, viewer: Viewer, *, hub_wide: bool) -> list[str] | None:
     """Return the accounts whose rows the caller may see, or None for all.
 
-    A key or token sees nothing by itself. The admin API authorizes it, and is unrestricted.
+    A key or token has access only through the admin API, which is unrestricted.
     """
     if viewer.is_unrestricted:
         return None

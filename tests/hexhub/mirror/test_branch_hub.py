@@ -139,6 +139,19 @@ async def test_the_lists_of_a_paused_hub_prove_no_absence(world, rules):
         assert await gate(world.branch.hub.nobody, "oak", version) == {expected}
 
 
+def missing_key(*_):
+    raise NotFound
+
+
+async def cache_and_block(world, path):
+    for node in (world.central, world.branch):
+        await add_rules(node, "retired")
+    assert (await world.branch.hub.nobody.get(path)).status == 200
+    world.upstream.retire("oak", "1.1.0")
+    await world.advance(minutes=5)
+    assert (await world.branch.hub.nobody.get(path)).status == 403
+
+
 async def ignore(_):
     pass
 
@@ -156,18 +169,11 @@ async def detect(node, attempts, *, serves_entries=True):
 
 
 async def test_a_key_that_was_missing_can_still_prove_a_hub(world, monkeypatch):
-    def missing(*_):
-        raise NotFound
-
     with monkeypatch.context() as patch:
-        patch.setattr(repo, "_pem_response", missing)
+        patch.setattr(repo, "_pem_response", missing_key)
         node = await world.start_branch(world.central, "new")
         assert [await detect(node, 1), await detect(node, MISSES_MAX)] == [True, False]
     assert await detect(node, 1)
-
-
-def missing_key(*_):
-    raise NotFound
 
 
 async def test_a_proxy_that_serves_no_entry_and_no_key_does_not_disprove_a_hub(world, monkeypatch):
@@ -178,12 +184,7 @@ async def test_a_proxy_that_serves_no_entry_and_no_key_does_not_disprove_a_hub(w
 
 async def test_a_missing_key_does_not_lift_a_central_block_after_a_restart(world, monkeypatch):
     path = "/repo/tarballs/oak-1.1.0.tar"
-    for node in (world.central, world.branch):
-        await add_rules(node, "retired")
-    assert (await world.branch.hub.nobody.get(path)).status == 200
-    world.upstream.retire("oak", "1.1.0")
-    await world.advance(minutes=5)
-    assert (await world.branch.hub.nobody.get(path)).status == 403
+    await cache_and_block(world, path)
     monkeypatch.setattr(repo, "_pem_response", missing_key)
     node = await world.start_branch(world.central)
     await detect(node, 2 * MISSES_MAX)
@@ -270,12 +271,7 @@ async def test_error_pages_do_not_disprove_a_hub(world, first):
 
 async def test_a_404_does_not_lift_a_central_block(world):
     path, mirror = "/repo/tarballs/oak-1.1.0.tar", world.branch.hub.hub.mirror
-    for node in (world.central, world.branch):
-        await add_rules(node, "retired")
-    assert (await world.branch.hub.nobody.get(path)).status == 200
-    world.upstream.retire("oak", "1.1.0")
-    await world.advance(minutes=5)
-    assert (await world.branch.hub.nobody.get(path)).status == 403
+    await cache_and_block(world, path)
     await mirror.verified.removals.evict_if_removed(mirror.copies.get("packages/oak"), NotFound())
     assert (await world.branch.hub.nobody.get(path)).status == 403
 
