@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import math
 import os
 import sys
 from collections import OrderedDict, deque
@@ -19,6 +18,7 @@ import structlog
 START_S = 15.0
 RESULT_SIZE_MAX = 16_000_000
 ROOT = str(Path(__file__).resolve().parents[2])
+PROCESSES = Path("/proc")
 
 
 class TaskTimeout(Exception):
@@ -114,7 +114,7 @@ class Worker:
         except (TimeoutError, OSError, asyncio.IncompleteReadError) as error:
             await self.close()
             raise WorkerUnavailable from error
-        before_s = _cpu_seconds(process.pid)
+        before_s = _cpu_seconds(process.pid) or 0.0
         try:
             # The process enforces the CPU limit. This wall-clock timeout kills one that is stuck.
             async with asyncio.timeout(1 + 3 * seconds):
@@ -132,7 +132,7 @@ class Worker:
                 body = await process.stdout.readexactly(length)
         except (TimeoutError, ConnectionError, asyncio.IncompleteReadError) as error:
             late = isinstance(error, TimeoutError)
-            starved = late and _cpu_seconds(process.pid) - before_s < seconds
+            starved = late and not _has_used_cpu(process.pid, before_s + seconds)
             structlog.get_logger().warning(
                 "worker task failed; stopping the worker", kind=str(work["kind"])
             )
@@ -182,10 +182,16 @@ class Worker:
         await process.wait()
 
 
-def _cpu_seconds(pid: int) -> float:
-    """Return the CPU seconds used by a process, or infinity if /proc is unavailable."""
+def _has_used_cpu(pid: int, seconds: float) -> bool:
+    """False if the time is unknown, because a timeout is cached as a property of the input."""
+    used_s = _cpu_seconds(pid)
+    return used_s is not None and used_s >= seconds
+
+
+def _cpu_seconds(pid: int) -> float | None:
+    """Return the CPU seconds used by a process, or None without /proc."""
     try:
-        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        fields = (PROCESSES / str(pid) / "stat").read_text().rpartition(")")[2].split()
     except OSError:
-        return math.inf
+        return None
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -197,7 +197,12 @@ async def test_source_is_highlighted_line_by_line(rendering: Renderer) -> None:
     assert "&lt;b&gt;" in lines[0]
 
 
-async def test_a_task_without_a_processor_is_not_taken_for_a_slow_one() -> None:
+@pytest.mark.parametrize("has_proc", [True, False])
+async def test_a_task_without_a_processor_is_not_taken_for_a_slow_one(
+    has_proc, monkeypatch, tmp_path
+) -> None:
+    if not has_proc:
+        monkeypatch.setattr("hexhub.sandbox.worker.PROCESSES", tmp_path)
     worker = Worker("hexhub.sandbox.rendering.process", keep_alive=True)
     task = {"kind": "readme", "text": "*a*", "path": "README.md", "files": "/f", "raw": "/r"}
     try:
