@@ -209,15 +209,19 @@ held = MemoryBudget()
 
 async def _read(request: BaseRequest, size_max: int) -> bytes:
     if (request.content_length or 0) > size_max:
-        raise TooLarge
+        raise _too_large(size_max)
     data = bytearray()
     with held.body() as grown:
         async for chunk in _chunks(request):
             data += chunk
             if len(data) > size_max:
-                raise TooLarge
+                raise _too_large(size_max)
             grown(len(data))
         return bytes(data)
+
+
+def _too_large(size_max: int) -> TooLarge:
+    return TooLarge(f"Payload too large: the limit is {size_max:,} bytes")
 
 
 async def stream(request: BaseRequest) -> AsyncIterator[bytes]:

@@ -308,7 +308,8 @@ async def test_a_parsed_body_has_a_limit(
 ) -> None:
     answer = await _key(mara, content_type, b" " * size)
     if refused:
-        assert answer.value == {"status": 413, "message": "Payload too large"}
+        message = f"Payload too large: the limit is {size - 1:,} bytes"
+        assert answer.value == {"status": 413, "message": message}
     else:
         assert answer.status == 400
 
