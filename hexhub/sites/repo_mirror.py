@@ -18,6 +18,7 @@ from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.client.upstream import HUB_HEADER
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.registry.list_poller import CURRENT_FOR
 from hexhub.mirror.toolchains import builds
@@ -92,8 +93,8 @@ async def serve_named(call: Call, mirror: Mirror, path: str) -> StreamResponse:
 
 
 def serve_signed(call: Call, resource: SignedResource, headers: dict[str, str]) -> StreamResponse:
-    """Serve a signed registry resource, or a 304."""
-    headers = headers | {"ETag": resource.etag}
+    """Serve a registry resource that this hub has signed, or a 304."""
+    headers = headers | {"ETag": resource.etag, HUB_HEADER: "1"}
     if is_fresh(call.request, resource.etag):
         return Response(status=304, headers=headers)
     return Response(body=resource.body, headers=headers)

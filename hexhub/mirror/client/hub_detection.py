@@ -2,7 +2,8 @@
 
 An upstream with the URL and key of a hub counts as one until it proves otherwise, because that is
 the stricter assumption. The proof is the media type of its public key: every release of HexHub
-sends the same one without authentication, and a proxy does not rewrite it.
+sends the same one without authentication, and a proxy does not rewrite it. Since 0.6.0, a hub also
+identifies itself in its registry responses, in case its proxy does not forward the key's path.
 
 The result is saved in a local file, so that a restart neither lifts a hub's blocks nor applies them
 to another registry.
@@ -47,6 +48,9 @@ class HubDetection:
 
     async def update(self) -> None:
         """Request the key. After an undecided attempt, wait until the upstream serves a file."""
+        if not self._is_decided and self._upstream.has_sent_hub_header:
+            self._is_decided = True
+            await self._record(is_hub=True)
         if self._is_decided or self._upstream.valid_responses == self._served:
             return
         try:

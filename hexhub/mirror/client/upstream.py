@@ -49,7 +49,8 @@ SMALL = 256 * 1024
 """Bodies up to this many bytes are verified in memory instead of being spooled."""
 GONE = frozenset({403, 404, 410})
 """Object stores return 403 for a key that does not exist."""
-
+HUB_HEADER = "X-HexHub-Registry"
+"""Marks the registry resources that a hub has signed itself, since 0.6.0."""
 
 KEY_UNKNOWN = "the upstream's public key is not set, so its files cannot be verified"
 KEY_COMMAND = "hexhub mirror key SHA256:…"
@@ -154,6 +155,7 @@ class Upstream:
         """The repository files that passed verification or were unchanged."""
         self.valid_entries = 0
         """Those of them that are a package's registry entry."""
+        self.has_sent_hub_header = False
         self.spool = spool
         self._slots = ConnectionSlots(settings.connections)
         self._client = http_client.Client(
@@ -346,6 +348,7 @@ class Upstream:
             with self.measure(site, path) as responded:
                 async with request as response:
                     responded()
+                    self.has_sent_hub_header |= HUB_HEADER in response.headers
                     if response.status == 304 and "If-None-Match" in headers:
                         return None
                     return await self._receive(response, stack, size_max)

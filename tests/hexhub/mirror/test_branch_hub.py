@@ -17,7 +17,7 @@ from hexhub.formats.repository.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.client.hub_detection import MISSES_MAX
 from hexhub.mirror.signatures import verification
-from hexhub.sites import repo
+from hexhub.sites import repo, repo_mirror
 from tests.hexhub.domain.catalog.test_advisories import put
 from tests.hexhub.formats.advisories.test_osv import advisory
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
@@ -143,6 +143,12 @@ def missing_key(*_):
     raise NotFound
 
 
+@pytest.fixture
+def older_central(monkeypatch):
+    """Before 0.6.0, only its public key identifies a hub."""
+    monkeypatch.setattr(repo_mirror, "HUB_HEADER", "X-Other")
+
+
 async def cache_and_block(world, path):
     for node in (world.central, world.branch):
         await add_rules(node, "retired")
@@ -168,6 +174,18 @@ async def detect(node, attempts, *, serves_entries=True):
     return mirror.detection.is_hub
 
 
+@pytest.mark.parametrize("face", ["cold", "hot"])
+async def test_a_central_block_applies_behind_a_proxy_that_hides_the_key(world, monkeypatch, face):
+    monkeypatch.setattr(repo, "_pem_response", missing_key)
+    world.central = await world.start("hidden", face=face)
+    for _ in range(3):  # fills the response cache
+        assert (await world.central.hub.nobody.get("/repo/packages/oak")).status == 200
+    world.branch = await world.start_branch(world.central, "new")
+    assert await detect(world.branch, 2 * MISSES_MAX)
+    await cache_and_block(world, "/repo/tarballs/oak-1.1.0.tar")
+
+
+@pytest.mark.usefixtures("older_central")
 async def test_a_key_that_was_missing_can_still_prove_a_hub(world, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(repo, "_pem_response", missing_key)
@@ -176,12 +194,14 @@ async def test_a_key_that_was_missing_can_still_prove_a_hub(world, monkeypatch):
     assert await detect(node, 1)
 
 
+@pytest.mark.usefixtures("older_central")
 async def test_a_proxy_that_serves_no_entry_and_no_key_does_not_disprove_a_hub(world, monkeypatch):
     monkeypatch.setattr(repo, "_pem_response", missing_key)
     node = await world.start_branch(world.central, "new")
     assert await detect(node, 2 * MISSES_MAX, serves_entries=False)
 
 
+@pytest.mark.usefixtures("older_central")
 async def test_a_missing_key_does_not_lift_a_central_block_after_a_restart(world, monkeypatch):
     path = "/repo/tarballs/oak-1.1.0.tar"
     await cache_and_block(world, path)
@@ -191,6 +211,7 @@ async def test_a_missing_key_does_not_lift_a_central_block_after_a_restart(world
     assert (await node.hub.nobody.get(path)).status == 403
 
 
+@pytest.mark.usefixtures("older_central")
 async def test_detecting_a_hub_invalidates_cached_responses(world, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(repo, "_pem_response", missing_key)
