@@ -270,6 +270,7 @@ def _key_owner(call: Call, secret: str) -> Actor:
             raise unknown_credential_error(call, Unauthenticated(INVALID_KEY))
         actor = principals.of_key(view, rows, call.now)
     if actor is None or actor.key is None:
+        call.rejected_key = f"{rows[0].owner}/{rows[0].name}"
         raise RevokedKey(_inactive_key_message(rows[0], call.now))
     if len(rows) == 1:  # a job's IP address is not disclosed to every owner that names the job
         hub.counters.key_use(actor.key, call.now, call.ip, call.user_agent)

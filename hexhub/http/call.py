@@ -61,6 +61,8 @@ class Call:
 
     It is for the request log and the download history, and authorizes nothing.
     """
+    rejected_key: str | None = None
+    """`OWNER/NAME` of a known key that is not valid, for the request log only."""
     download: DownloadedRelease | None = None
     """The release that cache hits of this response add to the download history."""
     rate_limited: bool = False

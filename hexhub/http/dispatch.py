@@ -221,6 +221,7 @@ class Dispatcher:
             actor.name,
             call.ip,
             actor.key_name,
+            call.rejected_key,
         )
 
 

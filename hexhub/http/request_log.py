@@ -70,13 +70,15 @@ class RequestLog:
         actor: str | None,
         ip: str,
         key: str | None = None,
+        rejected_key: str | None = None,
     ) -> None:
         """Log a request that a handler served."""
         if self.enabled:
             trace_id = tracing.trace_id()
             trace = f', "trace_id": {quote(trace_id)}' if trace_id else ""
             fields = self.fields(method, route, target, status)
-            optional = key_field(key) + trace
+            rejected = f', "rejected_key": {quote(rejected_key)}' if rejected_key else ""
+            optional = key_field(key) + rejected + trace
             self.add((request_id, fields, seconds, actor, ip, optional, time.monotonic()))
 
     def _add_through_logger(self, record: Record) -> None:
