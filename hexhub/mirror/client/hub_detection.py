@@ -32,9 +32,9 @@ class HubDetection:
         self._file = file
         self._url = upstream.settings.urls["repo"]
         # A hub signs its merged repository itself, so hex.pm's key identifies a plain mirror.
-        may_be_hub = upstream.settings.has_hub_url and has_own_key
-        self._result = self._load() if may_be_hub else False
-        self._is_decided = not may_be_hub
+        self._may_be_hub = upstream.settings.has_hub_url and has_own_key
+        self._result = self._load() if self._may_be_hub else False
+        self._is_decided = not self._may_be_hub
         self._misses = 0
         self._served = -1
         """The number of valid responses after the last attempt."""
@@ -48,7 +48,7 @@ class HubDetection:
 
     async def update(self) -> None:
         """Request the key. After an undecided attempt, wait until the upstream serves a file."""
-        if not self._is_decided and self._upstream.has_sent_hub_header:
+        if self._may_be_hub and self._upstream.has_sent_hub_header:  # this outweighs the key
             self._is_decided = True
             await self._record(is_hub=True)
         if self._is_decided or self._upstream.valid_responses == self._served:

@@ -185,6 +185,15 @@ async def test_a_central_block_applies_behind_a_proxy_that_hides_the_key(world, 
     await cache_and_block(world, "/repo/tarballs/oak-1.1.0.tar")
 
 
+async def test_the_header_outweighs_an_earlier_key_of_another_media_type(world, monkeypatch):
+    monkeypatch.setattr(repo, "HUB_KEY_TYPE", "text/plain")
+    with monkeypatch.context() as patch:
+        patch.setattr(repo_mirror, "HUB_HEADER", "X-Other")
+        node = await world.start_branch(world.central, "new")
+        assert not await detect(node, 1)
+    assert await detect(node, 1)
+
+
 @pytest.mark.usefixtures("older_central")
 async def test_a_key_that_was_missing_can_still_prove_a_hub(world, monkeypatch):
     with monkeypatch.context() as patch:
