@@ -117,6 +117,25 @@ async def test_a_block_outlasts_a_restart_without_the_central_hub(world, version
     assert [await after_restart(), await after_restart(offline="true")] == [(200, True)] * 2
 
 
+@pytest.mark.parametrize("versions", [["1.0.0"], ["1.1.0"], ["1.0.0", "1.1.0"]], ids="+".join)
+@pytest.mark.parametrize("remedy", ["an hour", "the same import"])
+async def test_an_advisory_that_the_central_hub_imports_reaches_a_branch(world, remedy, versions):
+    path, user = f"/repo/tarballs/oak-{versions[0]}.tar", world.branch.hub.nobody
+    for node in (world.central, world.branch):
+        await add_rules(node, "advisory high")
+    await world.advance(days=2)  # the lists confirm no package with a recent release
+    assert (await user.get(path)).status == 200
+    record = advisory(affected=[OAK | {"versions": versions}])
+    await put(world.central.hub, record)
+    if remedy == "an hour":
+        await world.advance(minutes=59)
+    else:
+        await put(world.branch.hub, record)
+    await poll(world.branch)
+    assert world.branch.hub.hub.mirror.poller.is_current
+    assert (await user.get(path)).status == 403
+
+
 async def test_a_refused_entry_does_not_pass_without_the_lists(world):
     central = await world.start("closed", anonymous_read="mirror")
     await add_rules(central, "advisory high")
