@@ -259,6 +259,8 @@ class Model:
         if published:
             valid = [each for each in staged.approvals if self.owns(each, package, "admin")]
             assert len(valid) >= max(staged.needed, self.needed(package)), "too few approvals"
+            if staged.docs is None and version in package.served:
+                staged.docs = package.served[version].docs  # a replacement keeps the docs
             package.served[version] = package.staged.pop(version)
 
     def revert(self, package, version):
