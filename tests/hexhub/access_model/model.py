@@ -287,6 +287,8 @@ class Model:
         # One of the two repositories is private, so every owner needs a membership.
         owners = {each for each in package.owners - {ORG} if self.has_role(each, "read")}
         target.owners = owners if target.private else owners or {ORG}
+        if not target.governed:  # it retains the organization's requirement as its own
+            target.approvals = max(target.approvals, self.needed(package))
         for publisher in package.publishers:
             if self.is_active(publisher.personal_owner):
                 publisher.personal_owner = None
