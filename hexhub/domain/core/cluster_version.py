@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from cluster import Member, View
 from hexhub.errors import MemberTooOld
 
-SCHEMA_OF_RELEASE = {"0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.6.0": 5}
+SCHEMA_OF_RELEASE = {"0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.6.0": 5, "0.7.0": 6}
 
 
 def all_members_run(view: View, release: str) -> bool:
