@@ -45,8 +45,8 @@ class HexUpstream:
             "hexhub_upstream_wait": "60000",
         }
 
-    def publish(self, name, version, *, age=timedelta(days=30), licenses=("MIT",)):
-        body = package(name, version, licenses=licenses)
+    def publish(self, name, version, *, age=timedelta(days=30), licenses=("MIT",), body=None):
+        body = body or package(name, version, licenses=licenses)
         read, at = tarball.read_metadata(body), self.now() - age
         self._releases.setdefault(name, {})[version] = wire.RegistryRelease(
             version, read.inner_checksum, read.outer_checksum, published_at=at
@@ -91,8 +91,12 @@ class HexUpstream:
             releases.append(replace(release, advisory_indexes=indexes, published_at=date))
         return wire.RegistryPackage(name, self.name, tuple(releases), tuple(advisories))
 
+    def sign(self, path, payload):
+        """Serve this payload as a registry file."""
+        self.files[path] = wire.seal(payload, KEY)
+
     def _build(self, name, *, lists=True):
-        self.files[f"/packages/{name}"] = wire.seal(wire.encode_package(self._entry(name)), KEY)
+        self.sign(f"/packages/{name}", wire.encode_package(self._entry(name)))
         if not self._releases[name]:
             del self.files[f"/packages/{name}"], self._releases[name]
         if lists:
@@ -110,16 +114,22 @@ class HexUpstream:
             )
             for each in entries
         ]
-        self.files["/names"] = wire.seal(wire.encode_names(self.name, names), KEY)
-        self.files["/versions"] = wire.seal(wire.encode_versions(self.name, versions), KEY)
+        self.sign("/names", wire.encode_names(self.name, names))
+        self.sign("/versions", wire.encode_versions(self.name, versions))
 
     async def respond(self, request):
         self.requests[request.path] += 1
         if self.outage is not None:
             return await self.outage(request)
-        body = self.stale.get(request.path) or self.files.get(request.path)
-        if body is None or request.path in self.statuses:
-            return Response(status=self.statuses.get(request.path, 404))
+        return self.file_response(request, request.path)
+
+    def content(self, path):
+        return self.stale.get(path) or self.files.get(path)
+
+    def file_response(self, request, path):
+        body = self.content(path)
+        if body is None or path in self.statuses:
+            return Response(status=self.statuses.get(path, 404))
         etag = f'"{sha256(body).hexdigest()}"'
         if request.headers.get("If-None-Match") == etag:
             return Response(status=304)
@@ -127,13 +137,16 @@ class HexUpstream:
 
 
 @asynccontextmanager
-async def serving(name="hexpm", *, vendor=False):
-    upstream = HexUpstream(name, vendor)
+async def listening(upstream, tls_context=None):
     runner = ServerRunner(Server(upstream.respond), shutdown_timeout=0.1)
     await runner.setup()
-    await TCPSite(runner, "127.0.0.1", 0).start()
-    upstream.url = f"http://127.0.0.1:{runner.addresses[0][1]}"
+    await TCPSite(runner, "127.0.0.1", 0, ssl_context=tls_context).start()
+    upstream.url = f"{'https' if tls_context else 'http'}://127.0.0.1:{runner.addresses[0][1]}"
     try:
         yield upstream
     finally:
         await runner.cleanup()
+
+
+def serving(name="hexpm", *, vendor=False):
+    return listening(HexUpstream(name, vendor))
