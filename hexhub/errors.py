@@ -142,6 +142,13 @@ class BadUpstreamResponse(HubError):
     """The upstream's response is invalid, and is neither cached nor served (502)."""
 
 
+class SignatureFailure(BadUpstreamResponse):
+    """An upstream registry file has no valid signature. The text names the next step (502)."""
+
+    hides_changes = False
+    """Whether its content differs from that of the cached file."""
+
+
 class RefusedByRule(Forbidden):
     """A release that a rule blocks (403); the text names the rule."""
 

@@ -28,6 +28,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.maintenance.tables import check_tables
 from hexhub.cli.mirroring.evicted_prefetches import check_prefetches
 from hexhub.cli.mirroring.source_requests import check_git
+from hexhub.cli.mirroring.trust import check_trust
 from hexhub.cli.mirroring.upstream import check_upstreams
 from hexhub.cli.packages.package import SERVE_AGAIN
 from hexhub.schema import PUBLIC
@@ -94,6 +95,7 @@ def _check_hub(options: Options, skipped: set[str]) -> Iterator[Finding]:
         ("upstreams", check_upstreams),
         ("names", check_withheld_names),
         ("name clashes", check_removed_names),
+        ("signatures", check_trust),
         ("mirror", check_rejected_files),
         ("mirror", check_prefetches),
         ("sources", check_git),
@@ -221,6 +223,7 @@ def check_rejected_files(options: Options) -> Iterator[Finding]:
             raise
         yield Finding("mirror", "note", "not checked: the node runs a release before 0.5.0")
         return
+    rows = [row for row in rows if not row.get("signature_failure")]  # `check_trust` has those
     for row in rows[:REJECTED_SHOWN]:
         message = (
             f"{row['path']} of {row['upstream']} has been rejected since {row['since'][:16]}: "

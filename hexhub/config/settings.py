@@ -899,6 +899,15 @@ class Config:
     upstream_public_key_file: Path | None = _setting(
         v.path, None, "Upstream public key (PEM)", scope="cluster", shown="the built-in hex.pm key"
     )
+    upstream_verify: Literal["signature", "tls"] = _setting(
+        v.Choice("signature", "tls"),
+        "signature",
+        "With tls, registry files of the public upstream and of hex.pm organizations are admitted "
+        "without a valid RSA signature if they arrive over HTTPS",
+        scope="cluster",
+        bare=False,
+        live=True,
+    )
     upstream_auth_key: Secret | None = _setting(
         v.credential,
         None,

@@ -24,6 +24,7 @@ class MirrorCollector(Collector):
     def collect(self) -> Iterator[Metric]:
         """Yield the mirror's Prometheus metrics, if it is enabled, and those of named upstreams."""
         yield from self._collect_named()
+        yield self._collect_signature_failures()
         if self.mirror is None:
             return
         mirror = self.mirror
@@ -68,6 +69,16 @@ class MirrorCollector(Collector):
             "1 while cached files are served without waiting, because the upstream is slow.",
             value=float(mirror.upstream.is_slow("repo")),
         )
+
+    def _collect_signature_failures(self) -> Metric:
+        family = GaugeMetricFamily(
+            "hexhub_upstream_signature_failures",
+            "Registry files of each upstream that have had a bad signature for five minutes.",
+            labels=["upstream"],
+        )
+        for mirror in filter(None, (self.mirror, *(each.mirror for each in self.named))):
+            family.add_metric([mirror.upstream.name], len(mirror.signature_failures.lasting()))
+        return family
 
     def _collect_named(self) -> Iterator[Metric]:
         requests = CounterMetricFamily(

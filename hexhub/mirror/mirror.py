@@ -28,14 +28,16 @@ from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
-from hexhub.mirror.cache.validation_times import ValidationTimes
 from hexhub.mirror.client.hub_detection import HubDetection
-from hexhub.mirror.client.upstream import Upstream
+from hexhub.mirror.client.upstream import Upstream, UpstreamSettings
+from hexhub.mirror.registry import key_lists
 from hexhub.mirror.registry.fact_store import FactStore
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.package_refresher import PackageRefresher
 from hexhub.mirror.registry.private_names import PrivateNames
+from hexhub.mirror.registry.signature_retries import SignatureRetries
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.offline import OfflineRegistry
 from hexhub.mirror.releases.release_status import ReleaseStatuses
@@ -43,8 +45,10 @@ from hexhub.mirror.releases.search import UpstreamSearch
 from hexhub.mirror.releases.tarball_downloads import TarballDownloads
 from hexhub.mirror.releases.upstream_licenses import UpstreamLicenses
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
-from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.list_entries import ListEntries
+from hexhub.mirror.signatures.trust import (
+    Trust,
+)
 from hexhub.mirror.toolchains import builds, installs
 from hexhub.mirror.transfers.cache_import import CacheImport
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
@@ -54,8 +58,6 @@ from hexhub.storage.damage import Damaged
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
-
     from cluster import Store
     from hexhub.storage import Storage
     from hexhub.storage.memory import SmallBlobs
@@ -74,7 +76,7 @@ class Mirror:
         store: Store,
         storage: Storage,
         small: SmallBlobs,
-        public_key: RSAPublicKey,
+        trust: Trust,
         clock: Clock,
         *,
         active_rules: ActiveRules,
@@ -82,28 +84,29 @@ class Mirror:
     ) -> None:
         self.upstream = upstream
         self.is_public = upstream.name == PUBLIC
-        self.copies = CacheIndex(store, clock, upstream.name)
+        self.trust = trust
+        self.copies = CacheIndex(store, clock, upstream.name, trust.accepts)
         self.cached = Inventory(self.copies)
         """The view of `copies` for code outside this package."""
         self.store = store
-        validations = ValidationTimes(
-            folder / f"{upstream.name}.validations", upstream.settings.urls["repo"], clock.now
-        )
-        self.mirrored = FileCache(upstream, self.copies, storage, small, clock, validations)
+        self.mirrored = FileCache(upstream, self.copies, storage, small, clock, trust, folder)
+        self.signature_failures = self.mirrored.signature_failures
+        self.signature_retries = SignatureRetries(self.mirrored, self.cache_policy)
+        self._relay = HeaderRelay(upstream, self.mirrored)
         self.facts = FactStore(self.copies, clock)
         self.detection = HubDetection(
             upstream,
             folder / f"{upstream.name}.is-hub",
-            has_own_key=public_key != verification.hexpm_key(),
+            has_own_key=not trust.has_hexpm_key,
         )
         self.verified = files = VerifiedFiles(
-            self.copies, self.mirrored, storage, small, public_key, self.facts, self.detection
+            self.copies, self.mirrored, storage, small, self.facts, self.detection
         )
         self.names = PrivateNames(upstream, files)
         self.poller = ListPoller(upstream, files)
         self.refresher = PackageRefresher(files, self.poller, self.names.require_public)
         self.releases = ReleaseStatuses(
-            upstream, files, self.poller, self.names, active_rules, self.detection
+            upstream, files, self.poller, self.names, active_rules, self.detection, self._relay
         )
         self.licenses = UpstreamLicenses(files, self.names)
         self.verdicts = UpstreamVerdicts(
@@ -129,7 +132,32 @@ class Mirror:
         """The rules for upstream releases."""
         return self.verdicts.rules
 
+    def adjust(self, settings: UpstreamSettings) -> None:
+        """Apply new settings. The caller clears the response cache."""
+        self.upstream.adjust(settings)
+        if settings.wants_tls != self.trust.wants_tls:
+            self.trust.wants_tls = settings.wants_tls
+            self.copies.changes += 1
+            self.mirrored.clear_failures()
+            self.releases.clear_failure()
+            self.signature_retries.wake.set()
+
     # The registry
+
+    async def relayed(self, path: str) -> CacheResult:
+        """Return a registry file or a key list as the upstream sent it, with its headers."""
+        if path in resource_path.KEY_LISTS:
+            return await self._relay.get(path, key_lists.POLICY)
+        if path.startswith("packages/"):
+            return await self.releases.signed_file(path.removeprefix("packages/"))
+
+        async def verify(copy: CacheResult) -> None:
+            if copy.row.admission is None:  # the key may have changed since it was cached
+                await self.verified.read_list(copy.row)
+
+        return (
+            await self.mirrored.read(lambda: self._relay.get(path, self.verified.listing), verify)
+        )[0]
 
     async def listing(self, path: str) -> CacheResult:
         """Return the upstream's signed `names` or `versions`, fetching and caching it if needed."""
@@ -222,6 +250,8 @@ class Mirror:
         if path.startswith("api/"):
             self.names.require_public(path.removeprefix("api/packages/").partition("/")[0])
             kind = self.verified.document
+        elif path in resource_path.KEY_LISTS:  # not in `cache_policy`, or it could be imported
+            kind = key_lists.POLICY
         else:
             kind = await self.cache_policy(path)
         await self.mirrored.repair(path, kind, path.removeprefix("api/"))
@@ -234,7 +264,7 @@ class Mirror:
         """
         path = served.path
         await self.copies.wait_until_stored(path)
-        row = self.copies.get(path)
+        row = self.copies.get_any(path)
         if row is None or (row.checksum != served.checksum and row.fetched_at < served.fetched_at):
             raise Unavailable(f"{path} could not be stored; check the hub's storage and log")
         try:
@@ -299,6 +329,7 @@ class Mirror:
             Task("upstream_probe", self._probe, PROBE_EVERY_S),
             self.poller.task(),
             self.refresher.task(),
+            self.signature_retries.task(),
             Task("mirror_quota", self._enforce_quota, interval_s),
         ]
         if not self.is_public:
@@ -326,8 +357,8 @@ class Mirror:
             await self.mirrored.look_up("names", self.verified.listing)
 
     async def _survey(self) -> None:
-        await self.mirrored.validations.save()
-        await self.copies.load_removed()
+        await self.mirrored.save_records()
+        await self.copies.load_marks()
         await self.facts.flush()
         if self.is_public:  # hosted names collide only with the public upstream's
             await self.names.backfill()

@@ -18,18 +18,19 @@ from cluster import Change
 from hexhub.domain.core import encryption
 from hexhub.domain.operations import cached_files, upstreams
 from hexhub.errors import HubError, NotFound
-from hexhub.formats.crypto import signing_key
 from hexhub.mirror.client.upstream import Upstream, UpstreamSettings
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.operations import repository_check
 from hexhub.mirror.settings_override import SettingsOverride
+from hexhub.mirror.signatures.trust import (
+    Trust,
+)
+from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.outbound import http_client
 from hexhub.schema import PUBLIC, NamedUpstream
 from hexhub.task_runner import Task, TaskRunner
 
 if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
-
     from cluster import Store
 
 RETIRED_FOR_S = 60.0
@@ -60,7 +61,7 @@ class OpenUpstream:
         """Whether the upstream is known to have a package, without a request."""
         if not upstreams.PACKAGE_NAME.fullmatch(name):
             return False
-        if name in self.row.packages or self.mirror.copies.get(f"packages/{name}") is not None:
+        if name in self.row.packages or self.mirror.copies.get_any(f"packages/{name}") is not None:
             return True
         names = self.mirror.copies.get("names")
         with suppress(HubError):
@@ -74,7 +75,7 @@ class Services(Protocol):
     def open_upstream(self, settings: UpstreamSettings) -> Upstream:
         """Create an HTTP client."""
 
-    def open_mirror(self, settings: UpstreamSettings, public_key: RSAPublicKey) -> Mirror:
+    def open_mirror(self, settings: UpstreamSettings, trust: Trust) -> Mirror:
         """Create a mirror."""
 
 
@@ -86,7 +87,9 @@ class NamedUpstreams:
         defaults: SettingsOverride,
         services: Services,
         public: Mirror | None,
+        trust: UpstreamTrust,
     ) -> None:
+        self._trust = trust
         self._store = store
         self._sealing_key = sealing_key
         self._defaults = defaults
@@ -122,6 +125,11 @@ class NamedUpstreams:
             return self._public
         found = self.get(name)
         return found.mirror if found else None
+
+    def mirrors(self) -> list[Mirror]:
+        """Return the mirrors of all upstreams, starting with the public one."""
+        named = [each.mirror for each in self]
+        return named if self._public is None else [self._public, *named]
 
     def connect(self, name: str, url: str, key: str | None) -> Upstream:
         """Return a separate client for a test, which reports the first failure. Close it."""
@@ -178,8 +186,8 @@ class NamedUpstreams:
         return old.key if old is not None and old.row.url == row.url else None
 
     def _start(self, row: NamedUpstream, key: str | None) -> OpenUpstream:
-        public_key = signing_key.load_public_key(row.public_key.encode())
-        mirror = self._services.open_mirror(self._settings_for(row.name, row.url, key), public_key)
+        trust = self._trust.of_named(row)
+        mirror = self._services.open_mirror(self._settings_for(row.name, row.url, key), trust)
         mirror.names.is_known_elsewhere = partial(self._is_known_elsewhere, row.name)
         mirror.can_download = partial(self._can_download, row.name)
         self._defaults.attach(mirror)
@@ -197,9 +205,9 @@ class NamedUpstreams:
     async def _test(
         self, row: NamedUpstream, key: str | None, packages: list[str]
     ) -> repository_check.Outcome:
-        public_key = signing_key.load_public_key(row.public_key.encode())
+        trust = self._trust.of_named(row)
         async with self.connect(row.name, row.url, key) as upstream:
-            return await repository_check.run(upstream, public_key, packages)
+            return await repository_check.run(upstream, trust, packages)
 
     async def _can_download(self, name: str, package: str) -> bool:
         if (found := self.get(name)) is None:

@@ -86,7 +86,7 @@ class SettingsOverride:
         for mirror in self._mirrors:
             mirror.quota = self.quota
             limited = _with_limits(mirror.upstream.settings, self.effective)
-            mirror.upstream.adjust(
+            mirror.adjust(
                 replace(limited, offline=self.effective.offline, paused=self.effective.paused)
             )
 
@@ -101,4 +101,5 @@ def _with_limits(settings: UpstreamSettings, source: UpstreamSettings) -> Upstre
         retry_delay_s=source.retry_delay_s,
         connections=source.connections,
         polling=source.polling,
+        wants_tls=source.wants_tls,
     )

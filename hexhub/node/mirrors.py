@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import structlog
+from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from cluster import Node, Record
 from hexhub import __version__
@@ -17,20 +18,23 @@ from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.change_counters import UPSTREAM_LISTS
 from hexhub.derived.invalidation import TopicCounters
+from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
 from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.trust import (
+    TLS_RELEASE,
+    Trust,
+)
 from hexhub.mirror.sources.sources import Sources
+from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.spool import Spool
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,7 +54,7 @@ class MirrorServices:
         """Create an upstream's HTTP client."""
         return Upstream(settings, self.spool, self.clock)
 
-    def open_mirror(self, settings: UpstreamSettings, public_key: RSAPublicKey) -> Mirror:
+    def open_mirror(self, settings: UpstreamSettings, trust: Trust) -> Mirror:
         """Create a mirror without sending a request, with fetch deduplication in a cluster."""
         node = self.node
         mirror = Mirror(
@@ -58,7 +62,7 @@ class MirrorServices:
             node.store,
             self.storage,
             self.small_blobs,
-            public_key,
+            trust,
             self.clock,
             active_rules=self.active_rules,
             folder=self.folder,
@@ -82,16 +86,26 @@ def open_mirrors(
     """Return the shared settings, the public mirror unless it is disabled, and the others."""
     store, settings = services.node.store, upstream_settings(config)
     override, public = SettingsOverride(store, settings, config.mirror_quota), None
+    trust = UpstreamTrust(
+        lambda: override.effective,
+        key_loader(config),
+        lambda: store.schema_number >= SCHEMA_OF_RELEASE[TLS_RELEASE],
+    )
     if config.upstream_enabled:
         _warn_about_settings(config)
-        key = verification.public_key(config.upstream_public_key_file)
-        public = services.open_mirror(settings, key)
+        public = services.open_mirror(settings, trust.of_public())
         stack.push_async_callback(public.close)
         public.poller.on_confirmed = partial(services.topics.counters.set_time, UPSTREAM_LISTS)
         override.attach(public)
-    named = NamedUpstreams(store, sealing_key, override, services, public)
+    named = NamedUpstreams(store, sealing_key, override, services, public, trust)
     stack.push_async_callback(named.close)
     return override, public, named
+
+
+def key_loader(config: Config) -> Callable[[], RSAPublicKey] | None:
+    """Load the public upstream's key on first use: only the service may be able to read its file."""
+    load = partial(verification.public_key, config.upstream_public_key_file)
+    return cache(load) if config.upstream_enabled else None
 
 
 async def refetch(upstreams: NamedUpstreams, sources: Sources, row: Record) -> None:
@@ -114,6 +128,7 @@ def upstream_settings(config: Config) -> UpstreamSettings:
         retry_delay_s=config.upstream_retry_delay / 1000,
         connections=config.upstream_connections,
         polling=config.upstream_polling,
+        wants_tls=config.upstream_verify == "tls",
         ca_file=config.upstream_ca_file,
         offline=config.offline,
         key_unknown=config.upstream_key_unknown,

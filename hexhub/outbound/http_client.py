@@ -201,6 +201,7 @@ class Client:
         *,
         redirects: int = 0,
         headers: Mapping[str, str] | None = None,
+        on_redirect: Callable[[URL], None] = lambda target: None,
         **options: Any,
     ) -> AsyncIterator[ClientResponse]:
         """Yield the response, body unread. Raises NotAllowed, ClientError, OSError, ValueError.
@@ -230,6 +231,7 @@ class Client:
             target = redirect_target(url, location)
             if (target.scheme, target.host, target.port) != (url.scheme, url.host, url.port):
                 headers = {k: v for k, v in headers.items() if k.lower() != "authorization"}
+            on_redirect(target)
             url = target
         raise TooManyRedirects
 

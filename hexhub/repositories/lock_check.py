@@ -33,6 +33,9 @@ from hexhub.domain.rules.release_rules import ALLOWED, Blocked, Verdict
 from hexhub.errors import HubError
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.formats.repository.registry_values import RegistryPackage, RegistryRelease
+from hexhub.mirror.signatures.trust import (
+    is_tls_only,
+)
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
 from hexhub.timings import Timings
 
@@ -69,6 +72,8 @@ class RegistryFacts:
     withheld: bool = False
     """Whether the upstream has the package, and this hub withholds it."""
     contradicted: bool = False
+    signature_failure: str | None = None
+    tls_only: bool = False
     flagged: RegistryPackage | None = None
     """For an upstream release in any state: that release alone, with all of its known flags."""
     verdict: Verdict = ALLOWED
@@ -170,6 +175,8 @@ class LockCheck:
             not_checked=not_checked,
             stale=facts.stale and not_checked is None,
             contradicted=facts.contradicted,
+            signature_failure=facts.signature_failure,
+            tls_only=facts.tls_only and not_checked is None,
         )
 
     def _absence(self, view: View, locked: LockedRelease, facts: RegistryFacts) -> Finding | None:
@@ -264,7 +271,9 @@ class LockCheck:
             async with asyncio.timeout(self._timings.lock_check_s):
                 await asyncio.gather(*(load(pending) for _ in range(CONCURRENCY)))
         for each in remote:  # cached evidence also applies after a failure or the deadline
-            if found[each].not_checked and not found[each].contradicted:
+            facts = found[each]
+            has_entry = facts.contradicted or (facts.signature_failure and facts.release)
+            if facts.not_checked and not has_entry:
                 status = await mirror.releases.cached(each.name, each.version)
                 facts = await _from_status(mirror, each, status, download=False)
                 found[each] = replace(facts, release=None, not_checked=OUTAGE)
@@ -326,7 +335,8 @@ async def _from_status(
     is_contradicted = state is State.CONTRADICTED or (
         state is State.REMOVED and known.is_only_listed(locked.version)
     )
-    is_incomplete = is_unchecked or is_contradicted or state is State.UNDETERMINED
+    is_failing = mirror.releases.has_signature_failure(status)
+    is_incomplete = is_failing or is_unchecked or is_contradicted or state is State.UNDETERMINED
     return RegistryFacts(
         package,
         status.release if is_present else None,
@@ -335,6 +345,8 @@ async def _from_status(
         removed=state is State.REMOVED,
         withheld=state is State.WITHHELD,
         contradicted=is_contradicted,
+        signature_failure=str(mirror.trust.failure()) if is_failing else None,
+        tls_only=known.entry is not None and is_tls_only(mirror.cached.entry(known.name)),
         flagged=flagged,
         verdict=ALLOWED if is_unchecked else found.verdict,
         blocked=blocked,

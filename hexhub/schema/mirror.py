@@ -21,6 +21,17 @@ class RetainedFlags(Value, kw_only=True):
     until: datetime
 
 
+class FileAdmission(Value, kw_only=True):
+    """How a registry file was verified. A tarball has the admission of the entry with its checksum.
+
+    `key` is the fingerprint of the upstream's configured key. With `tls_only`, the file had no valid
+    signature, and was admitted because it arrived over HTTPS.
+    """
+
+    key: str
+    tls_only: bool = False
+
+
 @schema.table("kept", key=("path",))
 class CachedFile(Record, kw_only=True):
     """A verified, cached copy of an upstream file. `checksum` identifies it in storage.
@@ -34,6 +45,8 @@ class CachedFile(Record, kw_only=True):
     content, and `flags`, its own flags in the format of `RetainedFlags.entry`. Since
     `rejected_at`, the upstream has served only files that look older than this one. Since
     `contradicted_at`, it has listed the `contradicted` versions of this entry without serving them.
+    Since `signature_failed_at`, its files have had no valid signature. Unsigned files, and rows that
+    a release before 0.7.0 wrote, have no `admission`.
     """
 
     path: str
@@ -50,6 +63,8 @@ class CachedFile(Record, kw_only=True):
     rejected_at: datetime | None = None
     contradicted: tuple[str, ...] = ()
     contradicted_at: datetime | None = None
+    admission: FileAdmission | None = None
+    signature_failed_at: datetime | None = None
 
 
 @schema.table("kept_uses", key=("path",))

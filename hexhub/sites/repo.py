@@ -120,6 +120,7 @@ async def _actor(call: Call) -> Actor:
 
 open_routes = Routes(_repo)
 upstream_routes = Routes(_repo)
+key_routes = Routes(_repo)
 routes = Routes(_repo)
 
 
@@ -149,6 +150,16 @@ async def registry(call: Call) -> StreamResponse:
         "Cache-Control": f"{archives.cache_scope(call)}, {REVALIDATE}",
     }
     return repo_mirror.serve_signed(call, signed, headers)
+
+
+@key_routes.get("/keys/intermediate", allow=READER)
+@key_routes.get("/keys/signing", allow=READER)
+async def key_list(call: Call) -> StreamResponse:
+    """Serve an upstream's key list. `sites/api/key_lists.py` serves those at the root."""
+    if (mirror := archives.mirror_of(call)) is None:
+        raise NotFound
+    path = call.route.pattern.partition("{repository}/")[2]
+    return await repo_mirror.key_list(call, mirror, path)
 
 
 @routes.get("/tarballs/{file}", allow=READER)
@@ -244,3 +255,5 @@ def all_routes() -> Iterator[Route]:
         yield from routes.under(f"{base}/repos/{{repository}}")
     yield from routes.under(UPSTREAMS)
     yield from upstream_routes.under(UPSTREAMS)
+    yield from key_routes.under(UPSTREAMS)
+    yield from key_routes.under("/repos/{repository}")

@@ -17,8 +17,8 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
-from hexhub.mirror.cache.file_cache import CacheResult
-from hexhub.mirror.client.upstream import HUB_HEADER
+from hexhub.mirror.cache.file_cache import CacheResult, headers_path
+from hexhub.mirror.client.response_info import HUB_HEADER
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.registry.list_poller import CURRENT_FOR
 from hexhub.mirror.toolchains import builds
@@ -53,14 +53,13 @@ def cache_headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
 
 async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """`names`, `versions` or `packages/NAME` as the upstream signed it."""
+    stamp = _stamp(call, mirror, _name(path), path, headers_path(path))
+    return await _serve(call, mirror, lambda: mirror.relayed(path), scope, FOR_A_MINUTE, stamp)
 
-    async def find() -> CacheResult:
-        if path in ("names", "versions"):
-            return await mirror.listing(path)
-        return await mirror.releases.signed_file(_name(path))
 
-    topic = path.removeprefix("packages/") if "/" in path else ""
-    return await _serve(call, mirror, find, scope, FOR_A_MINUTE, _stamp(call, mirror, topic, path))
+async def key_list(call: Call, mirror: Mirror, path: str) -> StreamResponse:
+    """Serve a key list. No shared cache may store it, because the API has the same paths."""
+    return await _serve(call, mirror, lambda: mirror.relayed(path), "private", REVALIDATE)
 
 
 async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
@@ -84,6 +83,8 @@ async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> Str
 
 async def serve_named(call: Call, mirror: Mirror, path: str) -> StreamResponse:
     """Serve a named upstream's file, with its own signature or, below `/repo`, with the hub's."""
+    if path in resource_path.KEY_LISTS:
+        return await key_list(call, mirror, path)
     if path.startswith("tarballs/"):
         return await tarball(call, mirror, path, "private")
     if path.startswith("docs/"):
@@ -175,6 +176,10 @@ def _stamp(call: Call, mirror: Mirror, package: str, *paths: str) -> Stamp:
 def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) -> None:
     """Note the use of a mirrored file, and let the response cache serve it while it is fresh."""
     mirror.poller.note_use(copy.row.path)
+    if copy.state == "stale" and mirror.signature_failures.hides_changes(copy.row.path):
+        # Otherwise, a client that needs a new release reports only an unknown version.
+        text = f"{copy.row.path} is outdated, because {mirror.trust.failure()}"
+        call.message = responses.quoted_message(text)
     if copy.state != "hit" and not copy.failed:
         return
     now = call.now.timestamp()
@@ -198,13 +203,15 @@ def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp
 
 async def _serve_blob(call: Call, copy: CacheResult, scope: str, age: str) -> StreamResponse:
     hub = call.hub
-    return await blobs.serve(
+    response = await blobs.serve(
         call.request,
         hub.storage,
         hub.files.small_blobs,
         copy.row.checksum,
         cache_headers(copy, scope, age),
     )
+    response.headers.extend(copy.headers)
+    return response
 
 
 @contextmanager

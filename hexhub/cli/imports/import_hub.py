@@ -40,6 +40,12 @@ if TYPE_CHECKING:
 )
 @click.option("--fingerprint", metavar="SHA256:…", help="The expected public key fingerprint.")
 @click.option(
+    "--trust-tls",
+    is_flag=True,
+    help="Accept registry files without a valid signature if they arrive over HTTPS. "
+    "For hex.pm, once it has ended its RSA signature.",
+)
+@click.option(
     "--ca-file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="CA certificates (PEM) for the source's TLS certificate.",
@@ -66,6 +72,7 @@ def hub(
     key_file: Path | None,
     pem_file: Path | None,
     fingerprint: str | None,
+    trust_tls: bool,
     ca_file: Path | None,
     packages: tuple[str, ...],
     docs: bool,
@@ -100,9 +107,14 @@ def hub(
 
     async def run() -> None:
         async with connect_source(place, ca_file, patient=True) as client:
-            await client.trust(pem, fingerprint)
+            await client.trust(pem, fingerprint, tls=trust_tls)
             source = HubSource(client, ImportScope(packages, docs, owners), journal, report)
             await Pipeline(source, target, report, user=user, dry_run=dry_run).run()
+            if client.tls_only:
+                report.warnings["signature"] = (
+                    f"{len(client.tls_only)} registry files have no valid signature, and were "
+                    "authenticated by HTTPS alone"
+                )
             if repository == "hexpm" and client.repository not in (None, repository):
                 report.warnings["repository"] = (
                     f"the source is {client.repository}, but the target is the public "

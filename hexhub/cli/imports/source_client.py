@@ -14,7 +14,7 @@ import os
 import sys
 import time
 import zlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -38,10 +38,16 @@ from hexhub.cli.imports.source import (
     Unverifiable,
 )
 from hexhub.config.values import http_url
-from hexhub.errors import Malformed
+from hexhub.errors import BadUpstreamResponse, Malformed, SignatureFailure
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope, registry
 from hexhub.formats.repository.registry_values import RegistryPackage, Versions
+from hexhub.mirror.client import response_info
+from hexhub.mirror.client.response_info import ResponseInfo
+from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.trust import (
+    Trust,
+)
 from hexhub.outbound import http_client
 
 TRIES = 4
@@ -60,8 +66,11 @@ ABSENT = (403, 404, 410)
 RETRY_STATUSES = (408, 429, 500, 502, 503, 504)
 GZIP_MAGIC = b"\x1f\x8b"
 PAGES_MAX = 1000
+TLS_ADVICE = ". Check the public key. If hex.pm has ended its RSA signature, use --trust-tls"
+TLS_LIMITS = ". --trust-tls does not apply to plain HTTP, a redirect to another host, or a hub"
 
 T = TypeVar("T")
+OnResponse = Callable[[ResponseInfo], None]
 
 
 class ApiRelease(msgspec.Struct, frozen=True):
@@ -147,12 +156,18 @@ class SourceClient:
         self.repository = place.repository
         self.place = place
         self.key: RSAPublicKey | None = None
+        self._trust: Trust | None = None
+        self.tls_only: set[str] = set()
+        """The registry files that were admitted without a valid signature."""
 
-    async def trust(self, pem: bytes | None, fingerprint: str | None) -> str:
+    async def trust(self, pem: bytes | None, fingerprint: str | None, *, tls: bool = False) -> str:
         """Use this public key, or the one that the server offers. Returns its fingerprint.
 
+        With `tls`, a file that arrives over HTTPS needs no valid signature.
         Raises Malformed if the key is invalid or its fingerprint does not match.
         """
+        if pem is None and fingerprint == signing_key.fingerprint(verification.hexpm_key()):
+            pem = signing_key.public_key_pem(verification.hexpm_key())  # hex.pm may withdraw it
         if pem is None:
             pem = await self._get(f"{self.place.registry_url}/public_key", PEM_SIZE_MAX)
         if pem is None:
@@ -160,7 +175,8 @@ class SourceClient:
                 "the server has no /public_key: specify the key with --public-key"
             )
         self.key = signing_key.load_public_key(pem)
-        seen = signing_key.fingerprint(self.key)
+        self._trust = Trust(self.key, supports_tls=True, wants_tls=tls)
+        seen = self._trust.fingerprint
         if fingerprint is not None and seen != fingerprint:
             raise Malformed(f"the public key is {seen}, not {fingerprint}")
         return seen
@@ -269,37 +285,67 @@ class SourceClient:
             raise Malformed(f"the registry is signed for {repository!r}, not {self.repository!r}")
 
     async def _signed(self, path: str) -> bytes | None:
-        assert self.key is not None
-        body = await self._get(f"{self.place.tree}/{path}", RESOURCE_SIZE_MAX, gzipped=True)
+        assert self._trust is not None
+        url, infos = f"{self.place.tree}/{path}", list[ResponseInfo]()
+        body = await self._get(url, RESOURCE_SIZE_MAX, gzipped=True, on_response=infos.append)
         if body is None:
             return None
-        return await asyncio.to_thread(envelope.unseal, body, self.key, size_max=RESOURCE_SIZE_MAX)
+        try:
+            payload, admission = await asyncio.to_thread(
+                self._trust.admit, body, over_tls=infos[-1].over_tls
+            )
+        except SignatureFailure:
+            advice = (
+                TLS_ADVICE if infos[-1].over_tls else TLS_LIMITS if self._trust.wants_tls else ""
+            )
+            raise Malformed(f"registry resource: bad signature{advice}") from None
+        except BadUpstreamResponse as error:
+            raise Malformed(str(error)) from None
+        if admission.tls_only:
+            self.tls_only.add(path)
+        return payload
 
-    async def _get(self, url: str, size_max: int, *, gzipped: bool = False) -> bytes | None:
+    async def _get(
+        self,
+        url: str,
+        size_max: int,
+        *,
+        gzipped: bool = False,
+        on_response: OnResponse | None = None,
+    ) -> bytes | None:
         """Return the response body, or None if not found."""
-        status, body = await self._fetch(url, size_max, gzipped=gzipped)
+        status, body = await self._fetch(url, size_max, gzipped=gzipped, on_response=on_response)
         if status != 200 and status not in ABSENT:
             raise _unavailable(url, f"HTTP {status} for {urlsplit(url).path}")
         return body if status == 200 else None
 
     async def _fetch(
-        self, url: str, size_max: int, *, gzipped: bool = False, accept: str = "*/*"
+        self,
+        url: str,
+        size_max: int,
+        *,
+        gzipped: bool = False,
+        accept: str = "*/*",
+        on_response: OnResponse | None = None,
     ) -> tuple[int, bytes]:
         """Return the final status and body. Retries transient failures and awaits rate limits."""
         credential = self.place.key or self._logins.get(urlsplit(url).hostname or "")
         headers = {"Accept": accept} | ({"Authorization": credential} if credential else {})
         failures, attempts, waited_s = 0, 0, 0.0
         while True:
-            limited, delay_s = False, None
+            limited, delay_s, redirects = False, None, list[URL]()
             try:
                 async with self._client.open(
                     "GET",
                     URL(url, encoded=True),
                     headers=headers,
                     redirects=REDIRECTS,
+                    on_redirect=redirects.append,
                     timeout=TIMEOUT,
                 ) as response:
                     status = response.status
+                    if on_response is not None:
+                        on_response(response_info.describe(URL(url), redirects, response.headers))
                     if status == 200:
                         return status, await _read_body(response, size_max, gzipped=gzipped)
                     if status not in RETRY_STATUSES:

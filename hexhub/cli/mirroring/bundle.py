@@ -26,6 +26,7 @@ from hexhub.cli.mirroring import (
     bundle_entries,
     evicted_prefetches,
     source_requests,
+    trust,
 )
 from hexhub.cli.mirroring.mirror import (
     CONCURRENCY,
@@ -121,7 +122,10 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
         click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
     listed = [row | {"reason": row["why"]} for row in stale]
     text = bundle_entries.describe_omitted(omitted) + text
-    show({"files": len(rows), "bytes": size, "stale": listed, "omitted": omitted}, as_json, text)
+    if tls_only := sum(bool(row.get("tls_only")) for row in rows):
+        text += f"\n{tls_only} have no valid signature, and require {trust.IMPORT_REQUIREMENTS}"
+    counts = {"files": len(rows), "bytes": size, "tls_only": tls_only}
+    show(counts | {"stale": listed, "omitted": omitted}, as_json, text)
 
 
 def _folder(upstream: str) -> str:
@@ -251,9 +255,15 @@ def _write(bundle: tarfile.TarFile, name: str, chunks: Iterable[bytes], folder: 
 
 @mirror.command("import")
 @click.argument("file", type=click.Path(exists=True, dir_okay=False))
+@click.option(
+    "--trust-tls",
+    is_flag=True,
+    help="Import the files that the exporting hub admitted without a valid signature. "
+    "Requires HEXHUB_UPSTREAM_VERIFY=tls.",
+)
 @as_json
 @click.pass_obj
-def mirror_import(options: Options, file: str, as_json: bool) -> None:
+def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -> None:
     """Import a mirror export from another hub.
 
     Each file is verified like a download from the upstream. A cached file that was validated more
@@ -273,6 +283,8 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
             sections, sources = _read_manifest(
                 _open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX)
             )
+            unsigned = [name for name, each in sections.items() if each.has_tls_only]
+            trust.require_tls_import(options, unsigned, trust_tls=trust_tls)
 
             def read(name: str) -> Upload | str:
                 """Return a member, or the reason why it cannot be imported."""
@@ -351,6 +363,11 @@ class Section:
     stale: int
     advisories: object = None
 
+    @property
+    def has_tls_only(self) -> bool:
+        """Whether a file to import was admitted without a valid signature."""
+        return any(row.get("tls_only") and not row.get("removed_at") for row in self.files)
+
 
 def _read_manifest(data: Upload | None) -> tuple[dict[str, Section], list[dict[str, Any]]]:
     """Return the section of each upstream, and the content of the allowed sources."""
@@ -417,6 +434,8 @@ def _import_file(
         query["since"] = str(row["fetched_at"])
     if isinstance(row.get("etag"), str):
         query["etag"] = row["etag"]
+    if row.get("tls_only"):  # `require_tls_import` has checked the option
+        query["trust_tls"] = "true"
     if superseded:
         # The hub accepts a mismatch with its newer checksums, so it would not report the damage.
         if _is_damaged(row, data):

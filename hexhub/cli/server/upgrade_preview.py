@@ -26,8 +26,9 @@ from hexhub.errors import HubError, NotFound
 from hexhub.local.ownership import restore_ownership
 from hexhub.mirror.operations import blocked_preview
 from hexhub.mirror.operations.blocked_preview import CachedRelease, Preview
-from hexhub.mirror.signatures import verification
+from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.node.components import bucket_of
+from hexhub.node.mirrors import key_loader, upstream_settings
 from hexhub.schema import schema
 from hexhub.storage import replica_cache
 from hexhub.storage.local import LocalStorage
@@ -102,9 +103,8 @@ async def _evaluate_rules(config: Config, view: View) -> Preview:
     async with AsyncExitStack() as stack:
         for storage in stores:
             stack.push_async_callback(storage.close)
-        key_file = config.upstream_public_key_file
-        key = partial(verification.public_key, key_file) if config.upstream_enabled else None
-        return await blocked_preview.preview(view, read, key, SYSTEM_CLOCK.now())
+        trust = UpstreamTrust(partial(upstream_settings, config), key_loader(config))
+        return await blocked_preview.preview(view, read, trust, SYSTEM_CLOCK.now())
 
 
 def actions_after(installed: str) -> Iterator[RequiredAction]:

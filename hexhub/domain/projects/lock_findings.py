@@ -76,7 +76,9 @@ class CheckedRelease:
     is none, `held_by` names what in the lock keeps a clean version out, as `ecto 3.5.0 (~> 1.6)`.
     `not_checked` is the reason why registry data was missing. `stale` is true when a cached
     registry entry was used because the upstream is unavailable. A `contradicted` release is not
-    checked, as in an outage, because the upstream's list and its registry entry disagree.
+    checked, as in an outage, because the upstream's list and its registry entry disagree. Nor is one
+    with a `signature_failure`, which has the cause and the next step. `tls_only` is true when its
+    registry entry was admitted without a valid signature.
     """
 
     release: LockedRelease
@@ -87,6 +89,8 @@ class CheckedRelease:
     not_checked: str | None = None
     stale: bool = False
     contradicted: bool = False
+    signature_failure: str | None = None
+    tls_only: bool = False
 
     @property
     def worst(self) -> str | None:

@@ -22,6 +22,10 @@ GZIP_HEAD = bytes.fromhex("1f8b0800000000000003")  # deflate, no flags, no times
 WINDOW = 32_768  # size of deflate's sliding window in bytes
 
 
+class BadSignature(Malformed):
+    """The envelope is well formed, but its RSA signature is missing or invalid."""
+
+
 def sign(payload: bytes, key: RSAPrivateKey) -> bytes:
     """Sign with PKCS#1 v1.5 and SHA-512. The signature is deterministic."""
     return key.sign(payload, PKCS1v15(), SHA512())
@@ -86,12 +90,14 @@ def _varint(number: int) -> bytes:
 def unseal(body: bytes, public_key: RSAPublicKey, *, size_max: int) -> bytes:
     """Decompress up to `size_max` bytes and return the verified payload. Raises Malformed."""
     signed = _decode(body, size_max)
-    if not signed.HasField("payload") or not signed.HasField("signature"):
+    if not signed.HasField("payload"):
         raise Malformed("registry resource: not signed")
+    if not signed.HasField("signature"):
+        raise BadSignature("registry resource: not signed")
     try:
         public_key.verify(signed.signature, signed.payload, PKCS1v15(), SHA512())
     except InvalidSignature:
-        raise Malformed("registry resource: bad signature") from None
+        raise BadSignature("registry resource: bad signature") from None
     return signed.payload
 
 

@@ -3,7 +3,8 @@
 An object is stored before its row is written. Rows are written in batches shortly afterwards.
 Until then, and while the cluster rejects writes, this node serves them from memory.
 
-An index sees only its upstream's rows, and its callers see paths instead of row keys.
+An index sees only its upstream's rows, and its callers see paths instead of row keys. A lookup
+also omits a file whose admission this node does not accept, so it is fetched again like a new one.
 
 The rows are in the table `kept`. A write names the copy that it replaces. If another node replaced
 that copy first, the later download wins.
@@ -47,7 +48,14 @@ USE_EVERY = timedelta(hours=1)
 
 
 class CacheIndex:
-    def __init__(self, store: Store, clock: Clock, upstream: str = PUBLIC) -> None:
+    def __init__(
+        self,
+        store: Store,
+        clock: Clock,
+        upstream: str = PUBLIC,
+        accepts: Callable[[CachedFile], bool] = lambda row: True,
+    ) -> None:
+        self._accepts = accepts
         self._clock = clock
         self._store = store
         self.upstream = upstream
@@ -60,7 +68,9 @@ class CacheIndex:
         self._writing = asyncio.Lock()
         self._flushing: asyncio.Task[None] | None = None
         self.removed: set[str] = set()
-        """Paths of cached tarballs that the upstream removed. Filled by `load_removed`."""
+        """Paths of cached tarballs that the upstream removed. Filled by `load_marks`."""
+        self.failing: set[str] = set()
+        """Paths whose rows record a signature failure. Also filled by `load_marks`."""
         self._surveyed = False
         self.on_change: Callable[[str], None] = lambda key: None
         """Called with the key of each file that is added, replaced or removed."""
@@ -90,14 +100,15 @@ class CacheIndex:
         if path.startswith("tarballs/"):  # `tarballs/NAME` stands for all of a package's
             self.on_change(self.key(path.partition("-")[0]))
 
-    async def load_removed(self) -> None:
-        """Load the paths marked as removed, once per start or snapshot restore."""
+    async def load_marks(self) -> None:
+        """Load the removed and the failing paths, once per start or snapshot restore."""
         if self._surveyed:
             return
         self._surveyed = True  # set first: the subscription covers changes during the scan
         try:
-            async for rows in self.batches("tarballs/", pause_s=table_scans.PAUSE_S):
+            async for rows in self.batches(pause_s=table_scans.PAUSE_S):
                 self.removed.update(row.path for row in rows if row.removed_at is not None)
+                self.failing.update(row.path for row in rows if row.signature_failed_at)
         except BaseException:
             self._surveyed = False
             raise
@@ -106,23 +117,30 @@ class CacheIndex:
         if change.keys is None:
             self._surveyed = False
             self.removed.clear()
+            self.failing.clear()
             self.changes += 1
             return
         keys = {key[0] for record, key in change.keys if record is CachedFile}
         paths = [path for key in keys if (path := self.path_of(key)) is not None]
         for path in paths:
             self.invalidate(path)
-        tarballs = [path for path in paths if path.startswith("tarballs/")]
-        if not tarballs:
+        if not paths:
             return
         with self._store.view() as view:
-            for path in tarballs:
+            for path in paths:
                 row = view.get(CachedFile, self.key(path))
                 marked = row is not None and row.removed_at is not None
                 (self.removed.add if marked else self.removed.discard)(path)
+                is_failing = row is not None and row.signature_failed_at is not None
+                (self.failing.add if is_failing else self.failing.discard)(path)
 
     def get(self, path: str) -> CachedFile | None:
-        """Return the row for a path, including rows not yet written."""
+        """Return the row of a file that this node may use, including rows not yet written."""
+        row = self.get_any(path)
+        return row if row is not None and self._accepts(row) else None
+
+    def get_any(self, path: str) -> CachedFile | None:
+        """Like `get`, however the file was admitted."""
         if path in self._arriving:
             return self._arriving[path][0]
         if path in self._waiting:
@@ -171,7 +189,11 @@ class CacheIndex:
             await asyncio.sleep(pause_s)
 
     def tarballs(self, name: str) -> dict[str, CachedFile]:
-        """Return a package's cached tarballs by version."""
+        """Return the tarballs of a package that this node may use, by version."""
+        return {key: row for key, row in self.all_tarballs(name).items() if self._accepts(row)}
+
+    def all_tarballs(self, name: str) -> dict[str, CachedFile]:
+        """Like `tarballs`, however they were admitted."""
         prefix = f"tarballs/{name}-"
         with self._store.view() as view:
             rows = self.scan(view, prefix=prefix)
@@ -192,8 +214,11 @@ class CacheIndex:
     def put(self, row: CachedFile, replaces: CachedFile | None = None) -> None:
         """Add a file whose bytes are in storage, unless a newer one arrived since `replaces`."""
         self.end_store(row)
+        current = self.get_any(row.path)
+        if replaces is None and current is not None and not self._accepts(current):
+            replaces = current
         checksum = replaces.checksum if replaces else None
-        if not cached_files.is_outdated(row, self.get(row.path), checksum):
+        if not cached_files.is_outdated(row, current, checksum):
             self._write(row.path, RowChange(row, checksum))
 
     def begin_store(self, row: CachedFile) -> None:
@@ -229,7 +254,7 @@ class CacheIndex:
     def drop(self, path: str) -> None:
         """Remove a file from the index. Garbage collection deletes its object."""
         self._release_waiters(path)
-        old = self.get(path)
+        old = self.get_any(path)
         self._write(path, RowChange(None, old.checksum if old else None))
 
     def record_use(self, path: str, now: datetime) -> None:
@@ -344,7 +369,7 @@ class CacheIndex:
             return
         if latest.row is row:
             del self._waiting[path]
-            if self.get(path) != row:  # the table had a newer row
+            if self.get_any(path) != row:  # the table had a newer row
                 self.invalidate(path)
         elif row is not None:
             self._waiting[path] = RowChange(latest.row, row.checksum)

@@ -26,6 +26,7 @@ from cluster import ClusterError, Member
 from hexhub.clock import Clock
 from hexhub.errors import HubError, NotFound
 from hexhub.mirror.cache import peer_channel
+from hexhub.mirror.cache.local_records import ReceivedHeaders
 from hexhub.mirror.cache.peer_channel import Channel
 from hexhub.schema import PUBLIC, CachedFile, UpstreamRemoval
 from hexhub.storage.stream_pool import StreamPool
@@ -65,6 +66,8 @@ class ValidatedFile(msgspec.Struct, frozen=True):
     """The content of a small file, which saves the caller a request for the object."""
     removals: tuple[UpstreamRemoval, ...] = ()
     """The removals that a registry entry revealed, if they are not replicated yet."""
+    headers: ReceivedHeaders | None = None
+    """None if the member has no record of them, as before 0.7.0."""
 
 
 class FetchReply(msgspec.Struct, frozen=True):

@@ -17,31 +17,51 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
+from pathlib import Path
 from typing import Any, Literal, TypeAlias, TypeVar
 
+import msgspec
 import structlog
 from cachetools import LRUCache
 
 from hexhub.clock import Clock
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
+from hexhub.errors import (
+    BadUpstreamResponse,
+    HubError,
+    NotFound,
+    SignatureFailure,
+    Unavailable,
+    Unreachable,
+)
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.cache.local_records import (
+    HeaderRecords,
+    ReceivedHeaders,
+    Validation,
+    ValidationTimes,
+)
 from hexhub.mirror.cache.object_writer import ObjectWriter
 from hexhub.mirror.cache.rejections import Rejections
-from hexhub.mirror.cache.validation_times import ValidationTimes
+from hexhub.mirror.cache.signature_failures import SignatureFailures
+from hexhub.mirror.client.response_info import Headers, ResponseInfo
 from hexhub.mirror.client.upstream import SMALL, Fetched, Site, Upstream
-from hexhub.schema import CachedFile, RetainedFlags
+from hexhub.mirror.signatures.trust import (
+    Trust,
+    is_tls_only,
+)
+from hexhub.schema import CachedFile, FileAdmission, RetainedFlags
 from hexhub.storage import Spooled, Storage, open_referenced
 from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
 
 T = TypeVar("T")
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
-Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[RetainedFlags | None]]
+Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable["Verified | None"]]
 """Verifies a fetched file, given the cached one. Raises BadUpstreamResponse.
 
-For a package, it returns the retained flags of the new row.
+It returns None for a file that does not depend on the upstream's key.
 """
 Removed: TypeAlias = Callable[[CachedFile, NotFound], Awaitable[bool]]
 """Confirms that the upstream removed a missing file and, if so, evicts related files."""
@@ -57,6 +77,14 @@ PEER_LIST_WAIT_S = 8.0
 FAILED_FOR = timedelta(seconds=5)
 """How long a failure is cached."""
 REMEMBERED_MAX = 20_000
+
+
+@dataclass(frozen=True, slots=True)
+class Verified:
+    """The fields that a verification adds to the new row."""
+
+    admission: FileAdmission
+    retained: RetainedFlags | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,6 +109,10 @@ class CachePolicy:
     """Whether small files are served from memory while they are being stored."""
     is_list: bool = False
     """Whether this is a signed list. Packages depend on it, so its revalidation is urgent."""
+    is_signed: bool = False
+    """Whether the hub verifies the file's own signature."""
+    has_headers: bool = False
+    """Whether the upstream's headers are recorded for `HeaderRelay`."""
     prepare: Callable[[str], Awaitable[object]] | None = None
     """Runs before this node downloads a path, and not if another member provides the file."""
 
@@ -99,15 +131,17 @@ class CacheResult:
     listed: bool = False
     """Whether the signed lists confirmed the file. It then stays fresh as long as they do."""
     deadline: datetime | None = None
-    """When the verdict that allowed the response ends, even if the file is still fresh."""
+    """When the response's verdict or headers expire, even if the file is still fresh."""
+    headers: Headers = ()
+    """The upstream's headers for this exact content."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Fetch:
     outcome: asyncio.Future[CachedFile]
     began: float
-    peer_max_age: timedelta
-    """The age up to which it accepts the responsible member's copy."""
+    peer_max_age: timedelta | None
+    """The age up to which it accepts the responsible member's copy; None if it accepts none."""
 
 
 class FileCache:
@@ -118,7 +152,8 @@ class FileCache:
         storage: Storage,
         small: SmallBlobs,
         clock: Clock,
-        validations: ValidationTimes,
+        trust: Trust,
+        folder: Path,
     ) -> None:
         self._upstream = upstream
         self._copies = copies
@@ -129,14 +164,18 @@ class FileCache:
         self._fetches: dict[str, _Fetch] = {}
         self._tasks: set[asyncio.Task[Any]] = set()
         self._confirming: dict[str, asyncio.Task[bool]] = {}
-        self.validations = validations
+        self.trust = trust
+        name, url = upstream.name, upstream.settings.urls["repo"]
+        self.validations = ValidationTimes(folder / f"{name}.validations", url, clock.now)
+        self.headers = HeaderRecords(folder / f"{name}.headers", url, clock.now)
         self._etags: LRUCache[str, tuple[bytes, str | None]] = LRUCache(REMEMBERED_MAX)
         """Checksum and latest ETag of files whose ETag changed although their content did not."""
         self._absent: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
         self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
-        self.rejections = Rejections(copies, clock.now)
+        self.rejections = Rejections(copies, trust, clock.now)
+        self.signature_failures = SignatureFailures(copies, self.validated_at, clock.now)
         self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
         self.coordinator: FetchCoordinator | None = None
         """Deduplicates fetches across cluster members."""
@@ -172,17 +211,21 @@ class FileCache:
         that current lists confirm.
         Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
         """
-        copy = await self._get(path, kind, at or path, newer_than, patient=patient, listed=listed)
+        copy = await self.find(path, kind, at, newer_than, patient=patient, listed=listed)
+        self.count_response(copy, kind)
+        return copy
+
+    def count_response(self, copy: CacheResult, kind: CachePolicy) -> None:
+        """Count a result of `find` as a response, and as a use of the file."""
         self.answers[copy.state] += 1
         if copy.state != "miss" or kind.fresh is not None:  # the row has the time of a download
-            self._copies.record_use(path, self.now())
-        return copy
+            self._copies.record_use(copy.row.path, self.now())
 
     async def look_up(
         self, path: str, kind: CachePolicy, newer_than: datetime | None = None
     ) -> CacheResult:
         """Like a patient `get`, for the hub's own purposes: it counts as no response and no use."""
-        return await self._get(path, kind, path, newer_than, patient=True)
+        return await self.find(path, kind, path, newer_than, patient=True)
 
     async def refresh(
         self,
@@ -199,7 +242,7 @@ class FileCache:
         age = self.now() - self.checked_at(row)
         if timedelta() <= age < max_age:
             return CacheResult(row, "hit", age)
-        return await self._revalidated(row, kind, path, wait_s, max_age)
+        return await self.revalidate(row, kind, path, wait_s, max_age)
 
     async def read(
         self,
@@ -236,30 +279,37 @@ class FileCache:
         if absent_until is not None and self.now() < absent_until:
             return CacheResult(row, "stale", self.age(row))
         if row.path in self._fetches:  # possibly a conditional request, which stores nothing
-            copy = await self._revalidated(row, kind, at, kind.wait_s)
+            copy = await self.revalidate(row, kind, at, kind.wait_s)
             if copy.failed or not self._is_lost(copy.row):
                 return copy
-        return await self._revalidated(row, kind, at, kind.wait_s)
+        return await self.revalidate(row, kind, at, kind.wait_s)
 
-    async def _get(
+    async def find(
         self,
         path: str,
         kind: CachePolicy,
-        at: str,
-        newer_than: datetime | None,
+        at: str | None = None,
+        newer_than: datetime | None = None,
         *,
         patient: bool,
         listed: ValidatedFile | None = None,
     ) -> CacheResult:
-        row = self._copies.get(path)
+        """Like `get`, without counting a response."""
+        row, at = self._copies.get(path), at or path
         if row is None:
-            return CacheResult(await self._fetch_on_miss(path, kind, at), "miss", timedelta())
+            try:
+                return CacheResult(await self._fetch_on_miss(path, kind, at), "miss", timedelta())
+            except Unreachable as error:
+                if (row := self._copies.get_any(path)) is None or self.trust.accepts(row):
+                    raise
+                reason = self.trust.describe_refusal(row)
+                raise Unreachable(f"{error}, and {reason}", error.retry_after_s) from None
         if self._is_lost(row):
             return await self._refetched(row, kind, at)
         age = self.age(row)
         if newer_than is not None and self.checked_at(row) <= newer_than:
             max_age = min(PEER_MAX_AGE, self.now() - newer_than)
-            return await self._revalidated(row, kind, at, peer_max_age=max_age)
+            return await self.revalidate(row, kind, at, peer_max_age=max_age)
         if listed is not None and listed.row.checksum == row.checksum:
             age = min(age, max(timedelta(), self.now() - listed.checked_at))
             return CacheResult(row, "hit", age, listed=True)
@@ -270,7 +320,7 @@ class FileCache:
         expired = age >= kind.fresh + kind.stale
         # After a 404, the file may have been removed, which is worth waiting for.
         if expired and (patient or path in self._absent or not self._upstream.is_slow(kind.site)):
-            return await self._revalidated(row, kind, at, peer_max_age=kind.fresh)
+            return await self.revalidate(row, kind, at, peer_max_age=kind.fresh)
         with suppress(Unavailable):  # too many fetches; the next request tries again
             self._start_fetch(path, kind, at, FETCHES_MAX // 2, kind.fresh)
         return CacheResult(row, "stale", age, failed=expired)
@@ -287,24 +337,30 @@ class FileCache:
         except TimeoutError:
             raise Unreachable("the upstream is slow; the file is still being fetched", 5) from None
 
-    async def _revalidated(
+    async def revalidate(
         self,
         row: CachedFile,
         kind: CachePolicy,
         at: str,
         wait_s: float | None = None,
-        peer_max_age: timedelta = PEER_MAX_AGE,
+        peer_max_age: timedelta | None = PEER_MAX_AGE,
     ) -> CacheResult:
+        """Revalidate a file, or return it as stale. Without `peer_max_age`, no member is asked."""
         if self._has_failed(row.path) is not None:
             return CacheResult(row, "stale", self.age(row), failed=True)
         wait_s = wait_s or self._upstream.settings.wait_s
         try:
-            oldest = self.now() - peer_max_age
+            began = self.now()
             while True:
                 fetch = self._start_fetch(row.path, kind, at, FETCHES_MAX // 2, peer_max_age)
                 new = await _wait_for(fetch, wait_s)
                 # A fetch that was already running may have accepted an older copy from a member.
-                if fetch.peer_max_age <= peer_max_age or self.checked_at(new) >= oldest:
+                if fetch.peer_max_age is None:
+                    break
+                if peer_max_age is not None and (
+                    fetch.peer_max_age <= peer_max_age
+                    or self.checked_at(new) >= began - peer_max_age
+                ):
                     break
         except NotFound as error:
             # Object stores report permission errors the same way, so a removal needs confirmation.
@@ -346,7 +402,7 @@ class FileCache:
         kind: CachePolicy,
         at: str,
         limit: int,
-        peer_max_age: timedelta = PEER_MAX_AGE,
+        peer_max_age: timedelta | None = PEER_MAX_AGE,
     ) -> _Fetch:
         """The running fetch of a path, or a new one. Raises Unavailable at `limit` fetches."""
         fetch = self._fetches.get(path)
@@ -365,18 +421,20 @@ class FileCache:
         kind: CachePolicy,
         at: str,
         outcome: asyncio.Future[CachedFile],
-        peer_max_age: timedelta,
+        peer_max_age: timedelta | None,
     ) -> None:
         """Fetch a file and resolve `outcome`, possibly before the storage write completes."""
 
-        def settle(row: CachedFile, checked_at: datetime | None = None) -> None:
+        def settle(row: CachedFile, vouched: ValidatedFile | None = None) -> None:
             if outcome.done():
                 return
             self._absent.pop(path, None)
             self._failed.pop(path, None)
-            checked_at = min(checked_at or self.now(), self.now())
+            checked_at = min(vouched.checked_at, self.now()) if vouched else self.now()
             self.rejections.end(row, checked_at)
-            self.validations.put(row, checked_at)
+            self.signature_failures.end(path, checked_at)
+            self.validations.put(path, Validation(row.checksum, checked_at))
+            self.record_headers(row, vouched.headers if vouched else None)
             self._fetches.pop(path, None)
             outcome.set_result(row)
 
@@ -387,7 +445,7 @@ class FileCache:
             # Another member would only return the row of the lost object again.
             vouched = None if lost else await self._fetch_via_peer(path, kind, peer_max_age)
             if vouched is not None:
-                await self._adopt(vouched, kind, partial(settle, checked_at=vouched.checked_at))
+                await self._adopt(vouched, kind, partial(settle, vouched=vouched))
             else:
                 if kind.prepare is not None:
                     await kind.prepare(path)
@@ -409,10 +467,10 @@ class FileCache:
                 self._confirm_removal(old, kind.removed, error)
 
     async def _fetch_via_peer(
-        self, path: str, kind: CachePolicy, max_age: timedelta
+        self, path: str, kind: CachePolicy, max_age: timedelta | None
     ) -> ValidatedFile | None:
         """Fetch a file through the responsible cluster member, if any. Raises NotFound."""
-        if self.coordinator is None:
+        if self.coordinator is None or max_age is None:
             return None
         if self._copies.get(path) is None:
             vouched = await self.coordinator.fetch(path, None, stores_body=self._stores_body(kind))
@@ -423,12 +481,13 @@ class FileCache:
                 vouched = await self.coordinator.fetch(path, self.now() - max_age)
                 if vouched is not None:
                     responded()
-        if vouched is None:
+        if vouched is None or not self.trust.accepts(vouched.row):
             return None
         self.on_peer_file(vouched)
         own = self._copies.get(path)
         if own is not None and own.checksum == vouched.row.checksum:
-            return ValidatedFile(own, max(vouched.checked_at, self.checked_at(own)))
+            checked_at = max(vouched.checked_at, self.checked_at(own))
+            return ValidatedFile(own, checked_at, headers=vouched.headers)
         if own is not None and own.fetched_at > vouched.row.fetched_at:
             return None  # the member lags, and did not compare its copy with this newer one
         if vouched.body is not None and sha256(vouched.body) != vouched.row.checksum:
@@ -467,15 +526,18 @@ class FileCache:
         if copy.failed:
             raise Unreachable("this member cannot reach the upstream")
         body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
+        found = ValidatedFile(
+            copy.row, self.checked_at(copy.row), body, headers=self.headers.get(copy.row)
+        )
         if body is not None and stores_body:
-            return ValidatedFile(copy.row, self.checked_at(copy.row), body)
+            return found
         async with asyncio.timeout(COLD_WAIT_S):
             self.writer.hurry()
             await self._copies.wait_until_stored(path)
             # A downloaded file stays in the index only if it was stored.
             if copy.state != "miss" or self._copies.get(path) != copy.row:
                 await open_referenced(self._storage, copy.row.checksum)
-        return ValidatedFile(copy.row, self.checked_at(copy.row), body)
+        return found
 
     async def _fetch(
         self,
@@ -489,46 +551,43 @@ class FileCache:
         old = self._copies.get(path)
         served = False
 
-        def serve_early(row: CachedFile) -> None:
-            nonlocal served
-            assert settle is not None
-            served = True
-            settle(row)
-
-        async def take(fetched: Fetched) -> CachedFile:
-            early = serve_early if kind.early and settle is not None else None
-            if lost and old is not None and old.checksum == fetched.checksum:
-                await self._store_again(old, fetched, early)
-                return old
-            if old is not None and old.checksum == fetched.checksum:
-                self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
-                return old
-            try:
-                retained = await kind.verify(path, fetched, old)
-            except BadUpstreamResponse as error:
-                if kind.is_list or path.startswith("packages/"):
-                    self.rejections.add(path, fetched, error)
-                raise
-            row = self._row_of(path, fetched, self.now(), retained)
-            await self._store_and_index(row, fetched.held, old, early)
-            if lost and old is not None:
-                self._storage.damage.discard(old.checksum)
+        def received(info: ResponseInfo, row: CachedFile) -> CachedFile:
+            if kind.has_headers and not served:
+                self.record_headers(row, ReceivedHeaders(row.checksum, self.now(), info.headers))
             return row
 
-        rejected = None if lost else self.rejections.unchanged(path)
-        etag = self._etag(old) if old and not lost else None
-        try:
-            new = await self._upstream.fetch(
-                kind.site,
-                at,
-                take,
-                size_max=kind.size_max,
-                etag=rejected.etag if rejected else etag,
-                accept=kind.accept,
-                urgent=old is None or lost or kind.is_list,
-            )
-            if new is None and rejected is not None:
+        def serve_early(info: ResponseInfo, row: CachedFile) -> None:
+            nonlocal served
+            assert settle is not None
+            settle(received(info, row))
+            served = True
+
+        async def take(fetched: Fetched) -> CachedFile:
+            early = partial(serve_early, fetched.info) if kind.early and settle else None
+            row = await self._accept(path, kind, fetched, old, early, lost=lost)
+            return received(fetched.info, row)
+
+        def unchanged(info: ResponseInfo) -> CachedFile | None:
+            if rejected is not None:
                 raise self.rejections.repeat(rejected)
+            assert old is not None
+            lacks_headers = kind.has_headers and not info.headers and self.headers.are_expected(old)
+            return None if lacks_headers or _needs_tls(old, kind, info) else received(info, old)
+
+        rejected = None if lost else self.rejections.unchanged(path)
+        etag = rejected.etag if rejected else self._etag(old) if old and not lost else None
+        request = partial(
+            self._upstream.fetch,
+            kind.site,
+            at,
+            take,
+            size_max=kind.size_max,
+            accept=kind.accept,
+            urgent=old is None or lost or kind.is_list,
+        )
+        try:
+            # A proxy may omit the headers from a 304, so an insufficient one is requested in full.
+            row = await request(etag=etag, unchanged=unchanged) or await request()
         except NotFound:
             self._absent[path] = self.now() + kind.absent
             raise
@@ -537,9 +596,51 @@ class FileCache:
             if not served:
                 self._note_failure(path, error)
             raise
-        row = new if new is not None else old
         assert row is not None
         return row
+
+    async def _accept(
+        self,
+        path: str,
+        kind: CachePolicy,
+        fetched: Fetched,
+        old: CachedFile | None,
+        early: Callable[[CachedFile], None] | None,
+        *,
+        lost: bool,
+    ) -> CachedFile:
+        """Verify and store a download, and return its row. Raises BadUpstreamResponse."""
+        if old and old.checksum == fetched.checksum and not _needs_tls(old, kind, fetched.info):
+            if not lost:
+                self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
+                return old
+            if old.admission or not kind.is_signed:  # or else the key may have changed
+                await self._store_again(old, fetched, early)
+                return old
+        try:
+            verified = await kind.verify(path, fetched, old)
+        except BadUpstreamResponse as error:
+            if kind.is_signed:
+                self.rejections.add(path, fetched, error)
+            if kind.is_signed and isinstance(error, SignatureFailure):
+                self.signature_failures.add(path, error)
+            raise
+        row = self._row_of(path, fetched, self.now(), verified)
+        await self._store_and_index(row, fetched.held, old, early)
+        if lost and old is not None:
+            self._storage.damage.discard(old.checksum)
+        return row
+
+    def record_headers(self, row: CachedFile, new: ReceivedHeaders | None) -> None:
+        """Store headers, unless they belong to other content or this node has later ones."""
+        if new is None or new.checksum != row.checksum:
+            return
+        old, now = self.headers.get(row), self.now()
+        if old is not None and (new.at < old.at <= now or not (old.fields or new.fields)):
+            return
+        self.headers.put(row.path, msgspec.structs.replace(new, at=min(new.at, now)))
+        if new.fields != (old.fields if old else ()):
+            self._copies.on_change(self._copies.key(headers_path(row.path)))
 
     def _etag(self, row: CachedFile) -> str | None:
         checksum, etag = self._etags.get(row.path, (None, None))
@@ -556,7 +657,7 @@ class FileCache:
         await self._store(fetched.held, fetched.checksum)
 
     def _row_of(
-        self, path: str, fetched: Fetched, at: datetime, retained: RetainedFlags | None
+        self, path: str, fetched: Fetched, at: datetime, verified: Verified | None
     ) -> CachedFile:
         return CachedFile(
             path=path,
@@ -565,7 +666,8 @@ class FileCache:
             upstream=self._upstream.settings.urls["repo"],
             etag=fetched.etag,
             fetched_at=at,
-            retained=retained,
+            retained=verified.retained if verified else None,
+            admission=verified.admission if verified else None,
         )
 
     async def _store_and_index(
@@ -614,10 +716,10 @@ class FileCache:
                 await self._store(fetched.held, fetched.checksum)
                 return old, True
             return old, False
-        retained = await kind.verify(path, fetched, old)
+        verified = await kind.verify(path, fetched, old)
         self._absent.pop(path, None)
         self.validations.discard(path)
-        row = self._row_of(path, fetched, min(vouched_at, self.now()), retained)
+        row = self._row_of(path, fetched, min(vouched_at, self.now()), verified)
         await self._store_and_index(row, fetched.held, old)
         return row, True
 
@@ -627,6 +729,7 @@ class FileCache:
         self._absent.pop(path, None)
         self._failed.pop(path, None)
         self.rejections.discard(path)
+        self.signature_failures.discard(path)
         self._copies.drop(path)
 
     def is_fetching(self, path: str) -> bool:
@@ -637,9 +740,14 @@ class FileCache:
         """Clear a cached failure so that the next request retries."""
         self._failed.pop(path, None)
 
+    def clear_failures(self) -> None:
+        """Clear all cached failures."""
+        self._failed.clear()
+
     def checked_at(self, row: CachedFile) -> datetime:
         """Return when a file was last validated upstream, as known to this node."""
-        times = (row.fetched_at, row.confirmed_at, self.validations.get(row))
+        validation = self.validations.get(row)
+        times = (row.fetched_at, row.confirmed_at, validation.at if validation else None)
         return max(time for time in times if time is not None)
 
     def validated_at(self, row: CachedFile) -> datetime:
@@ -665,6 +773,11 @@ class FileCache:
         """Return the time since a file was last validated upstream."""
         return max(timedelta(), self.now() - self.checked_at(row))
 
+    async def save_records(self) -> None:
+        """Save the validation times and the headers for the next start."""
+        await self.validations.save()
+        await self.headers.save()
+
     async def close(self) -> None:
         """Store the files that were already served, and cancel the other downloads and writes."""
         self.writer.hurry()
@@ -676,9 +789,19 @@ class FileCache:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         await self.writer.close()
-        await self.validations.save()
+        await self.save_records()
         if self.coordinator is not None:
             await self.coordinator.close()
+
+
+def headers_path(path: str) -> str:
+    """Name the response cache's counter for a file's headers, on which re-signed files do not depend."""
+    return f"headers/{path}"
+
+
+def _needs_tls(row: CachedFile, kind: CachePolicy, info: ResponseInfo) -> bool:
+    """Whether a response cannot confirm a file, because only HTTPS authenticates it."""
+    return kind.is_signed and is_tls_only(row) and not info.over_tls
 
 
 async def _wait_for(fetch: _Fetch, wait_s: float) -> CachedFile:

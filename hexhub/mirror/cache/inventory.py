@@ -15,16 +15,16 @@ class Inventory:
         self._index = index
 
     def get(self, path: str) -> CachedFile | None:
-        """Return the file at a path."""
-        return self._index.get(path)
+        """Return the file at a path, even if this node does not accept its admission."""
+        return self._index.get_any(path)
 
     def entry(self, name: str) -> CachedFile | None:
         """Return a package's registry entry."""
-        return self.get(f"packages/{name}")
+        return self._index.get(f"packages/{name}")
 
     def tarball(self, name: str, version: str) -> CachedFile | None:
         """Return a release's tarball."""
-        return self.get(f"tarballs/{name}-{version}.tar")
+        return self._index.get(f"tarballs/{name}-{version}.tar")
 
     def tarballs(self, name: str) -> dict[str, CachedFile]:
         """Return a package's tarballs by version."""

@@ -15,9 +15,12 @@ import msgspec
 import structlog
 from cachetools import LRUCache
 
-from hexhub.errors import BadUpstreamResponse
+from hexhub.errors import BadUpstreamResponse, SignatureFailure
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.client.upstream import Fetched
+from hexhub.mirror.signatures.trust import (
+    Trust,
+)
 from hexhub.mirror.signatures.verification import RolledBack, Unretired
 from hexhub.schema import PUBLIC, CachedFile
 
@@ -43,15 +46,17 @@ class Rejection:
     """When the rollback is accepted; None for a file that fails verification."""
     etag: str | None
     checksum: bytes
-    compared_with: tuple[bytes | None, ...]
-    """The checksums of the cached lists, on which the rollback check of `versions` depends."""
+    compared_with: tuple[object, ...]
+    """The state on which the result depends: the cached lists, and the verification mode."""
     download_at: datetime
     """Until then, a rejected list is requested conditionally."""
+    is_signature_failure: bool
 
 
 class Rejections:
-    def __init__(self, copies: CacheIndex, now: Callable[[], datetime]) -> None:
+    def __init__(self, copies: CacheIndex, trust: Trust, now: Callable[[], datetime]) -> None:
         self._copies = copies
+        self._trust = trust
         self._now = now
         self._rejections: LRUCache[str, Rejection] = LRUCache(REJECTIONS_MAX)
 
@@ -79,8 +84,9 @@ class Rejections:
             accepted_at,
             fetched.etag,
             fetched.checksum,
-            self._cached_lists(),
+            self._conditions(),
             min(download_at, accepted_at or download_at),
+            isinstance(error, SignatureFailure),
         )
 
     def _period(self, error: BadUpstreamResponse) -> timedelta:
@@ -107,11 +113,13 @@ class Rejections:
         last = self._rejections.get(path)
         if last is None or last.etag is None or self._now() >= last.download_at:
             return None
-        return last if last.compared_with == self._cached_lists() else None
+        return last if last.compared_with == self._conditions() else None
 
     def repeat(self, rejection: Rejection) -> BadUpstreamResponse:
         """Record that the upstream still has a rejected file, and return the error to raise."""
         rejection.last_at = self._now()
+        if rejection.is_signature_failure:
+            return self._trust.failure()
         return BadUpstreamResponse(rejection.reason)
 
     def end(self, row: CachedFile, checked_at: datetime) -> None:
@@ -139,5 +147,6 @@ class Rejections:
         )
         return sorted(found, key=lambda each: each.path)
 
-    def _cached_lists(self) -> tuple[bytes | None, ...]:
-        return tuple(row.checksum if row else None for row in map(self._copies.get, LISTS))
+    def _conditions(self) -> tuple[object, ...]:
+        checksums = (row.checksum if row else None for row in map(self._copies.get, LISTS))
+        return (*checksums, self._trust.admits_tls)

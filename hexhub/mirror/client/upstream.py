@@ -22,9 +22,11 @@ from yarl import URL
 from hexhub.clock import Clock
 from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
 from hexhub.formats.crypto.checksum import sha256
-from hexhub.mirror.client import retries
+from hexhub.formats.repository.resource_path import KEY_LISTS
+from hexhub.mirror.client import response_info, retries
 from hexhub.mirror.client.connection_slots import ConnectionSlots
 from hexhub.mirror.client.latency import Latency
+from hexhub.mirror.client.response_info import HUB_HEADER, ResponseInfo
 from hexhub.mirror.client.retries import Retryable
 from hexhub.mirror.client.site_circuit import SiteCircuit
 from hexhub.outbound import http_client
@@ -49,8 +51,7 @@ SMALL = 256 * 1024
 """Bodies up to this many bytes are verified in memory instead of being spooled."""
 GONE = frozenset({403, 404, 410})
 """Object stores return 403 for a key that does not exist."""
-HUB_HEADER = "X-HexHub-Registry"
-"""Marks the registry resources that a hub has signed itself, since 0.6.0."""
+NO_INFO = ResponseInfo()
 
 KEY_UNKNOWN = "the upstream's public key is not set, so its files cannot be verified"
 KEY_COMMAND = "hexhub mirror key SHA256:…"
@@ -72,6 +73,8 @@ class UpstreamSettings:
     connections: int = 32
     polling: bool = True
     """Whether the signed lists are polled while the mirror is in use."""
+    wants_tls: bool = False
+    """Whether HEXHUB_UPSTREAM_VERIFY is `tls`."""
     ca_file: Path | None = None
     offline: bool = False
     paused: bool = False
@@ -88,6 +91,12 @@ class UpstreamSettings:
     def has_hub_url(self) -> bool:
         """Whether the public upstream has the URL of another hub's merged repository."""
         return self.name == PUBLIC and self.urls["repo"].endswith("/repo")
+
+    @property
+    def root_url(self) -> str:
+        """The repository's URL or, for an organization, that of the server that hosts it."""
+        url = self.urls["repo"]
+        return url if self.name == PUBLIC else url.removesuffix(f"/repos/{self.name}")
 
     def credentials(self, site: Site) -> dict[str, str]:
         """Return a site's authorization headers; empty unless it has the repository's origin."""
@@ -108,16 +117,23 @@ class Fetched:
     checksum: bytes
     etag: str | None
     content_type: str | None = None
+    info: ResponseInfo = NO_INFO
 
     @classmethod
-    def small(cls, body: bytes, etag: str | None, content_type: str | None = None) -> Fetched:
+    def small(
+        cls,
+        body: bytes,
+        etag: str | None,
+        content_type: str | None = None,
+        info: ResponseInfo = NO_INFO,
+    ) -> Fetched:
         """Wrap an in-memory response body, computing its size and SHA-256."""
-        return cls(body, len(body), sha256(body), etag, content_type)
+        return cls(body, len(body), sha256(body), etag, content_type, info)
 
     @classmethod
-    def large(cls, spooled: Spooled, etag: str | None) -> Fetched:
+    def large(cls, spooled: Spooled, etag: str | None, info: ResponseInfo = NO_INFO) -> Fetched:
         """Wrap a spooled response body."""
-        return cls(spooled, spooled.size, spooled.checksum, etag)
+        return cls(spooled, spooled.size, spooled.checksum, etag, info=info)
 
     def read(self) -> bytes:
         """Return the whole body. Blocks on disk IO if the body is spooled."""
@@ -201,8 +217,9 @@ class Upstream:
         etag: str | None = None,
         accept: str | None = None,
         urgent: bool = True,
+        unchanged: Callable[[ResponseInfo], T | None] = lambda info: None,
     ) -> T | None:
-        """Fetch a file and return `take(body)`, or None if it still matches `etag`.
+        """Fetch a file and return `take(body)`, or `unchanged(info)` if it still matches `etag`.
 
         A request that is not `urgent` waits while urgent ones need the connections.
         Raises NotFound, Unreachable, BadUpstreamResponse, and any error from `take`.
@@ -220,7 +237,10 @@ class Upstream:
             async with AsyncExitStack() as stack:
                 async with self._slots.hold(urgent=urgent):
                     fetched = await self._tracked_request(site, path, stack, size_max, headers)
-                result = await self._consume(fetched, take) if fetched else None
+                if isinstance(fetched, ResponseInfo):
+                    result = unchanged(fetched)
+                else:
+                    result = await self._consume(fetched, take)
             self.valid_responses += site == "repo"
             self.valid_entries += site == "repo" and path.startswith("packages/")
             return result
@@ -280,7 +300,7 @@ class Upstream:
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_S), AsyncExitStack() as stack:
                 key = await self._request("repo", "public_key", stack, SMALL, {})
-                assert key is not None  # the request has no ETag
+                assert isinstance(key, Fetched)  # the request has no ETag
                 return Fetched.small(key.read(), key.etag, key.content_type)
         except (TimeoutError, Retryable):
             raise Unreachable("the upstream's public key is unavailable") from None
@@ -299,13 +319,13 @@ class Upstream:
         stack: AsyncExitStack,
         size_max: int,
         headers: dict[str, str],
-    ) -> Fetched | None:
+    ) -> Fetched | ResponseInfo:
         """Send a request, count its result and report it to the circuit breaker.
 
-        Returns the response body, valid until the stack closes, or None if it is unchanged.
+        Returns the response body, valid until the stack closes, or the properties of a 304.
         """
 
-        async def request() -> Fetched | None:
+        async def request() -> Fetched | ResponseInfo:
             with tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}):
                 traced = headers | tracing.external_context_headers()
                 return await self._request(site, path, stack, size_max, traced)
@@ -318,7 +338,7 @@ class Upstream:
         except (NotFound, BadUpstreamResponse) as error:
             self.results["missing" if isinstance(error, NotFound) else "wrong"] += 1
             raise
-        self.results["not_modified" if result is None else "ok"] += 1
+        self.results["ok" if isinstance(result, Fetched) else "not_modified"] += 1
         return result
 
     async def _request(
@@ -328,15 +348,17 @@ class Upstream:
         stack: AsyncExitStack,
         size_max: int,
         headers: dict[str, str],
-    ) -> Fetched | None:
-        url = f"{self.settings.urls[site]}/{path}"
+    ) -> Fetched | ResponseInfo:
+        base = self.settings.root_url if path in KEY_LISTS else self.settings.urls[site]
+        url, redirects = URL(f"{base}/{path}", encoded=True), list[URL]()
         connect = min(max(self.settings.wait_s, 0.5), self.settings.timeout_s)
         total = self.settings.timeout_s
         request = self._client.open(
             "GET",
-            URL(url, encoded=True),
+            url,
             headers=headers | self.settings.credentials(site),
             redirects=REDIRECTS_MAX,
+            on_redirect=redirects.append,
             timeout=ClientTimeout(
                 total=max(total, BUILD_S) if site == "builds" else total,
                 connect=connect,
@@ -349,9 +371,10 @@ class Upstream:
                 async with request as response:
                     responded()
                     self.has_sent_hub_header |= HUB_HEADER in response.headers
+                    info = response_info.describe(url, redirects, response.headers)
                     if response.status == 304 and "If-None-Match" in headers:
-                        return None
-                    return await self._receive(response, stack, size_max)
+                        return info
+                    return await self._receive(response, info, stack, size_max)
         except TooLarge:
             raise BadUpstreamResponse(f"the upstream sent more than {size_max} bytes") from None
         except http_client.TooManyRedirects:
@@ -366,15 +389,15 @@ class Upstream:
             raise BadUpstreamResponse("the upstream's URL or redirect is invalid") from None
 
     async def _receive(
-        self, response: ClientResponse, stack: AsyncExitStack, size_max: int
+        self, response: ClientResponse, info: ResponseInfo, stack: AsyncExitStack, size_max: int
     ) -> Fetched:
         self._check(response)
         etag = response.headers.get("ETag")
         small = await self._small(response, size_max)
         if len(small) <= SMALL and response.content.at_eof():
-            return Fetched.small(small, etag, response.content_type)
+            return Fetched.small(small, etag, response.content_type, info)
         body = self.spool.take(_pieces(response, small), size_max)
-        return Fetched.large(await stack.enter_async_context(body), etag)
+        return Fetched.large(await stack.enter_async_context(body), etag, info)
 
     async def _small(self, response: ClientResponse, size_max: int) -> bytes:
         """The body, or its first part when there is more. Raises TooLarge."""

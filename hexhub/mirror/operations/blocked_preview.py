@@ -10,7 +10,6 @@ from datetime import datetime
 from functools import cache, partial
 
 from cachetools import LRUCache
-from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from cluster import View
 from hexhub.domain.operations import cached_files
@@ -19,7 +18,6 @@ from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, ListE
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import CannotStart, HubError, NotFound
 from hexhub.formats.configuration.rule_names import display_name
-from hexhub.formats.crypto import signing_key
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.fact_store import stored_records
 from hexhub.mirror.releases.upstream_licenses import licenses_in_tarball
@@ -27,6 +25,10 @@ from hexhub.mirror.releases.verdicts import stored_verdict
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.mirror.signatures.signed_lists import versions_entry
+from hexhub.mirror.signatures.trust import (
+    Trust,
+)
+from hexhub.mirror.upstream_trust import UpstreamTrust
 from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, NamedUpstream
 
 TIME_LIMIT_S = 60.0
@@ -34,7 +36,7 @@ TIME_LIMIT_S = 60.0
 PACKAGES_IN_MEMORY = 500
 
 ReadObject = Callable[[bytes], Awaitable[bytes]]
-LoadKey = Callable[[], RSAPublicKey]
+LoadTrust = Callable[[], Trust]
 """Called on first use: a key file may be readable only by the running service."""
 
 
@@ -56,15 +58,12 @@ class Preview:
     unchecked: list[CachedRelease] = field(default_factory=list)
 
 
-async def preview(
-    view: View, read: ReadObject, public_key: LoadKey | None, now: datetime
-) -> Preview:
-    """Evaluate every upstream's cache. `public_key` is None if the public mirror is disabled."""
-    keys = {} if public_key is None else {PUBLIC: public_key}
-    for row in view.scan(NamedUpstream):
-        keys[row.name] = partial(signing_key.load_public_key, row.public_key.encode())
-    caches = {name: _StoredCache(view, read, name, key) for name, key in keys.items()}
-    pending = [release for name in {PUBLIC, *keys} for release in _releases_with_rules(view, name)]
+async def preview(view: View, read: ReadObject, trust: UpstreamTrust, now: datetime) -> Preview:
+    """Evaluate every upstream's cache."""
+    loaders: dict[str, LoadTrust] = {PUBLIC: trust.of_public} if trust.has_public else {}
+    loaders |= {row.name: partial(trust.of_named, row) for row in view.scan(NamedUpstream)}
+    caches = {name: _StoredCache(view, read, name, load) for name, load in loaders.items()}
+    pending = [each for name in {PUBLIC, *caches} for each in _releases_with_rules(view, name)]
     pending.sort(key=lambda release: release.last_used)
     result = Preview()
     with suppress(TimeoutError):
@@ -106,11 +105,11 @@ def _releases_with_rules(view: View, upstream: str) -> Iterator[CachedRelease]:
 class _StoredCache:
     """One upstream's rules and cached files."""
 
-    def __init__(self, view: View, read: ReadObject, upstream: str, key: LoadKey) -> None:
+    def __init__(self, view: View, read: ReadObject, upstream: str, trust: LoadTrust) -> None:
         self._view = view
         self._read = read
         self._upstream = upstream
-        self._key = cache(key)
+        self._trust = cache(trust)
         self._rules = release_rules.for_repository(view, upstream)
         self._versions: ListEntries | None = None
         self._packages: LRUCache[str, KnownPackage] = LRUCache(PACKAGES_IN_MEMORY)
@@ -157,7 +156,7 @@ class _StoredCache:
         return ListEvidence(versions_entry(self._versions, name), row.fetched_at, row.fetched_at)
 
     async def _payload(self, row: CachedFile) -> bytes:
-        return verification.verify_signature(await self._read(row.checksum), self._key())
+        return self._trust().read(row, await self._read(row.checksum))
 
     def _row(self, path: str) -> CachedFile:
         row = self._view.get(CachedFile, cached_files.row_key(self._upstream, path))

@@ -39,11 +39,15 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
             copy = await mirror.mirrored.look_up(path, kind, since)  # not a use, for the quota
     except HubError as error:
         unlisted = isinstance(error, NotFound)
-        if mirror.copies.get(path) is None or (is_build and unlisted):
+        if mirror.copies.get_any(path) is None or (is_build and unlisted):
             return FileResult(path, "obsolete", "the upstream removed or replaced it")
-        if unlisted:
+        if unlisted and (mirror.copies.get(path) or mirror.names.withheld_among([file])):
             return FileResult(path, "obsolete", "its name is withheld")
         return FileResult(path, "stale", str(error))
+    if mirror.signature_failures.since(path) is not None:
+        return FileResult(
+            path, "stale", "the upstream's file has a bad signature: run hexhub doctor"
+        )
     if copy.state == "stale":
         offline = mirror.upstream.settings.offline
         return FileResult(path, "stale", "offline mode" if offline else "revalidation failed")

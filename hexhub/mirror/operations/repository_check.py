@@ -17,6 +17,9 @@ from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
 from hexhub.formats.repository import registry as wire, registry_chunks, resource_path
 from hexhub.mirror.client.upstream import SMALL, AccessDenied, Fetched, KeyRejected, Upstream
 from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.trust import (
+    Trust,
+)
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
@@ -51,13 +54,13 @@ class _TarballsRefused(_Failure):
     """The upstream served a package's registry entry, but none of the tarballs that were tried."""
 
 
-async def run(upstream: Upstream, key: RSAPublicKey, packages: Sequence[str]) -> Outcome:
+async def run(upstream: Upstream, trust: Trust, packages: Sequence[str]) -> Outcome:
     """Verify a registry entry and a tarball of one of `packages`, or else of a listed package."""
     if upstream.settings.offline:
         return Outcome("skipped", "not tested, because the mirror is offline or paused")
     try:
         async with asyncio.timeout(TIMEOUT_S):
-            return await _verify_any(upstream, key, packages)
+            return await _verify_any(upstream, trust, packages)
     except _Failure as failure:
         return Outcome("failed", str(failure), failure.field)
     except Unreachable as error:
@@ -66,11 +69,11 @@ async def run(upstream: Upstream, key: RSAPublicKey, packages: Sequence[str]) ->
         return Outcome("unreachable", f"no complete response within {TIMEOUT_S:.0f} seconds", "url")
 
 
-async def _verify_any(upstream: Upstream, key: RSAPublicKey, packages: Sequence[str]) -> Outcome:
+async def _verify_any(upstream: Upstream, trust: Trust, packages: Sequence[str]) -> Outcome:
     failures: list[_Failure] = []
-    for name in islice(dict.fromkeys(packages or await _listed(upstream, key)), PACKAGES_TRIED):
+    for name in islice(dict.fromkeys(packages or await _listed(upstream, trust)), PACKAGES_TRIED):
         try:
-            return await _verify_package(upstream, key, name)
+            return await _verify_package(upstream, trust, name)
         except _TarballsRefused as failure:
             failures.append(failure)
         except KeyRejected as error:
@@ -92,9 +95,9 @@ def _key_failure(upstream: Upstream, status: str, alternative: str = "") -> _Fai
     return _Failure("key", f"the upstream refused the request ({status}): {cause}{otherwise}")
 
 
-async def _listed(upstream: Upstream, key: RSAPublicKey) -> list[str]:
+async def _listed(upstream: Upstream, trust: Trust) -> list[str]:
     def read(fetched: Fetched) -> list[str]:
-        repository, entries = registry_chunks.split(_payload(fetched, key))
+        repository, entries = registry_chunks.split(_payload(fetched, trust))
         _require_name(upstream, repository)
         return list(entries)
 
@@ -114,9 +117,9 @@ async def _listed(upstream: Upstream, key: RSAPublicKey) -> list[str]:
     return valid
 
 
-async def _verify_package(upstream: Upstream, key: RSAPublicKey, name: str) -> Outcome:
+async def _verify_package(upstream: Upstream, trust: Trust, name: str) -> Outcome:
     def read(fetched: Fetched) -> wire.RegistryPackage:
-        package = wire.decode_package(_payload(fetched, key))
+        package = wire.decode_package(_payload(fetched, trust))
         _require_name(upstream, package.repository)
         return package
 
@@ -164,15 +167,14 @@ async def _verify_tarball(
         raise _Failure("url", f"{path} does not match its checksum in the signed registry")
 
 
-def _payload(fetched: Fetched, key: RSAPublicKey) -> bytes:
+def _payload(fetched: Fetched, trust: Trust) -> bytes:
     body = fetched.read()
     if not body.startswith(b"\x1f\x8b"):
         raise _Failure("url", "the response is not a Hex registry file: check the URL and the key")
     try:
-        return verification.verify_signature(body, key)
+        return trust.admit(body, over_tls=fetched.info.over_tls)[0]
     except BadUpstreamResponse as error:
-        fingerprint = signing_key.fingerprint(key)
-        message = f"the registry does not verify with the public key {fingerprint} ({error})"
+        message = f"the registry does not verify with the public key {trust.fingerprint} ({error})"
         raise _Failure("public_key", message) from None
 
 
@@ -211,7 +213,7 @@ async def fetch_public_key(upstream: Upstream, fingerprint: str) -> RSAPublicKey
 
     url = upstream.settings.urls["repo"]
     # An organization's repository is signed with the key of the server that hosts it.
-    for base in dict.fromkeys((url, url.removesuffix(f"/repos/{upstream.name}"))):
+    for base in dict.fromkeys((url, upstream.settings.root_url)):
         upstream.adjust(replace(upstream.settings, urls=upstream.settings.urls | {"repo": base}))
         try:
             async with asyncio.timeout(TIMEOUT_S / 2):

@@ -11,11 +11,14 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
-from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry_chunks
 from hexhub.mirror.client.upstream import Fetched, Site
 from hexhub.mirror.registry.verified_files import DOCUMENT_SIZE_MAX
 from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.trust import (
+    TLS_SETTING,
+)
+from hexhub.schema import FileAdmission
 
 if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
@@ -49,15 +52,16 @@ async def run_checks(mirror: Mirror) -> list[CheckResult]:
     names: list[str] = []
 
     async def listed(fetched: Fetched) -> str:
-        entries = await mirror.verified.on_thread(lambda: _names(mirror, fetched))
+        entries, admission = await mirror.verified.on_thread(lambda: _names(mirror, fetched))
         first = list(entries)[:200]
         withheld = mirror.names.withheld_among(first)
         names.extend(name for name in first if name not in withheld)
-        return f"{len(entries):,} names, {_signed(mirror)}"
+        return f"{len(entries):,} names, {_describe(admission)}"
 
     async def package(fetched: Fetched) -> str:
-        count = await mirror.verified.on_thread(lambda: _releases(mirror, fetched, names[0]))
-        return f"{count:,} releases, {_signed(mirror)}"
+        files = mirror.verified
+        entry, admission = await files.on_thread(lambda: files.admit_package(fetched, names[0]))
+        return f"{len(entry.releases):,} releases, {_describe(admission)}"
 
     trials = [await _run_check(mirror, "Names", "repo", "names", listed)]
     if names:
@@ -104,19 +108,17 @@ async def _run_check(
     return CheckResult(what, address, outcome, summary, time.perf_counter() - began, size)
 
 
-def _signed(mirror: Mirror) -> str:
-    return f"signature verified with {signing_key.fingerprint(mirror.verified.public_key)}"
+def _describe(admission: FileAdmission) -> str:
+    if admission.tls_only:
+        return f"no valid signature; admitted by {TLS_SETTING}"
+    return f"signature verified with {admission.key}"
 
 
-def _names(mirror: Mirror, fetched: Fetched) -> dict[str, bytes]:
-    payload = verification.verify_signature(fetched.read(), mirror.verified.public_key)
+def _names(mirror: Mirror, fetched: Fetched) -> tuple[dict[str, bytes], FileAdmission]:
+    payload, admission = mirror.verified.admit(fetched)
     repository, entries = registry_chunks.split(payload)
     verification.verify_repository(repository, mirror.upstream.name)
-    return entries
-
-
-def _releases(mirror: Mirror, fetched: Fetched, name: str) -> int:
-    return len(mirror.verified.unseal_package(fetched.read(), name).releases)
+    return entries, admission
 
 
 async def _document(fetched: Fetched) -> str:

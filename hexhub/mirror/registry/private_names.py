@@ -114,7 +114,7 @@ class PrivateNames:
         is_hosted = not self._is_public and name.lower() in self.hosted
         if not (is_hosted or await self.is_known_elsewhere(name)):
             return
-        if name in self.declared or self._copies.get(f"packages/{name}") is not None:
+        if name in self.declared or self._copies.get_any(f"packages/{name}") is not None:
             return
         if self._is_public:
             with self._store.view() as view:
@@ -188,7 +188,7 @@ class PrivateNames:
 
         Cached files of any age prove that it has, and only a current list that it has not.
         """
-        if self._copies.get(f"packages/{name}") is not None:
+        if self._copies.get_any(f"packages/{name}") is not None:
             return "exists"
         entries, is_current = await self._listed_names()
         return "exists" if name in (entries or ()) else "none" if is_current else "unchecked"

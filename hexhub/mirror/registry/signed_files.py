@@ -16,19 +16,17 @@ from hexhub.domain.rules.known_package import ListEvidence
 from hexhub.errors import BadUpstreamResponse, HubError, Unreachable
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.cache_index import CacheIndex
-from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache, Verified
 from hexhub.mirror.client.upstream import SMALL, Fetched
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.mirror.signatures.signed_lists import SignedLists, omitted_versions, versions_entry
 from hexhub.mirror.signatures.verification import RolledBack
-from hexhub.schema import CachedFile
+from hexhub.schema import CachedFile, FileAdmission
 from hexhub.single_flight import SingleFlight
 from hexhub.storage import open_referenced
 
 if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
-
     from hexhub.storage import Storage
     from hexhub.storage.memory import SmallBlobs
 
@@ -48,13 +46,12 @@ class SignedFiles:
         mirrored: FileCache,
         storage: Storage,
         small: SmallBlobs,
-        public_key: RSAPublicKey,
     ) -> None:
         self.index = copies
         self.cache = mirrored
         self._storage = storage
         self._small = small
-        self.public_key = public_key
+        self.trust = mirrored.trust
         self._repository = mirrored.upstream_name
         self._executor = ThreadPoolExecutor(1, "mirror")
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
@@ -71,23 +68,34 @@ class SignedFiles:
             size_max=verification.RESOURCE_SIZE_MAX,
             verify=self._verify_fetched_list,
             is_list=True,
+            is_signed=True,
+            has_headers=True,
         )
 
-    def unseal_package(self, body: bytes, name: str) -> wire.RegistryPackage:
-        """Verify and decode a package registry file. Raises BadUpstreamResponse."""
-        payload = verification.verify_signature(body, self.public_key)
-        return verification.verify_package(payload, name, self._repository)
+    def admit(self, fetched: Fetched) -> tuple[bytes, FileAdmission]:
+        """Verify a new registry file, and return its payload. Raises BadUpstreamResponse."""
+        return self.trust.admit(fetched.read(), over_tls=fetched.info.over_tls)
+
+    def admit_package(
+        self, fetched: Fetched, name: str
+    ) -> tuple[wire.RegistryPackage, FileAdmission]:
+        """Verify and decode a new registry entry. Raises BadUpstreamResponse."""
+        payload, admission = self.admit(fetched)
+        return verification.verify_package(payload, name, self._repository), admission
 
     async def _verify_fetched_list(
         self, path: str, fetched: Fetched, old: CachedFile | None
-    ) -> None:
-        if omitted := await self.verify_list(path, fetched, old):
+    ) -> Verified:
+        verified, omitted = await self.verify_list(path, fetched, old)
+        if omitted:
             self.on_omitted(omitted)
+        return verified
 
     async def verify_list(
         self, path: str, fetched: Fetched, old: CachedFile | None
-    ) -> dict[str, set[str]]:
-        """Verify a list, and return the versions that it no longer has, by package."""
+    ) -> tuple[Verified, dict[str, set[str]]]:
+        """Verify a list. Also return the versions that it no longer has, by package."""
+        payload, admission = await self.on_thread(lambda: self.admit(fetched))
         before = listed = None
         if old is not None:
             try:
@@ -98,7 +106,7 @@ class SignedFiles:
                 pass  # the cached bytes are lost, so there is nothing to compare with
 
         def check() -> tuple[ListEntries, dict[str, set[str]], RolledBack | None]:
-            new = self._split(verification.verify_signature(fetched.read(), self.public_key))
+            new = self._split(payload)
             if before is None:
                 return new, {}, None
             changed = new.changed_since(before)
@@ -122,7 +130,7 @@ class SignedFiles:
         self._lists[path] = (fetched.checksum, entries)
         if fetched.size > SMALL:
             await self.on_thread(allocator.release_free_memory)  # several megabytes of buffers
-        return omitted
+        return Verified(admission), omitted
 
     async def read(self, row: CachedFile) -> bytes:
         """The bytes of a cached file. Raises Unavailable."""
@@ -138,15 +146,14 @@ class SignedFiles:
     async def payload(self, row: CachedFile) -> bytes:
         """The signed payload of a cached registry file."""
         body = await self.read(row)
-        return await self._if_large(
-            lambda: verification.verify_signature(body, self.public_key), len(body)
-        )
+        return await self._if_large(lambda: self.trust.read(row, body), len(body))
 
     async def read_package(self, row: CachedFile, *, remember: bool = True) -> wire.RegistryPackage:
         """Decode and validate a cached package registry file. Concurrent callers share the work.
 
         A background scan passes `remember=False`, so that it fills no memory cache.
         """
+        self.trust.require(row)
         known = self._decoded.get(row.checksum)
         if known is not None:
             return known
@@ -156,9 +163,7 @@ class SignedFiles:
 
     async def _decode_package(self, row: CachedFile, *, remember: bool) -> wire.RegistryPackage:
         body, name = await self.read(row), row.path.removeprefix("packages/")
-        payload = await self._if_large(
-            lambda: verification.verify_signature(body, self.public_key), len(body)
-        )
+        payload = await self._if_large(lambda: self.trust.read(row, body), len(body))
         package = await self._if_large(
             lambda: verification.verify_package(payload, name, self._repository), len(payload)
         )
@@ -228,6 +233,7 @@ class SignedFiles:
 
     async def read_list(self, row: CachedFile) -> ListEntries:
         """Return the encoded entries of a cached `names` or `versions`, by package."""
+        self.trust.require(row)
         known = self._lists.get(row.path)
         if known is not None and known[0] == row.checksum:
             return known[1]

@@ -239,7 +239,7 @@ class UpstreamRemovals:
         docs = f"docs/{record.package}-{record.version}.tar.gz"
         if self._copies.get(docs) is not None:
             self._mirrored.evict(docs)
-        row = self._copies.get(_tarball(record.package, record.version))
+        row = self._copies.get_any(_tarball(record.package, record.version))
         if row is None:
             return False
         if record.checksum not in (None, row.checksum):

@@ -1,6 +1,6 @@
 """Defines the cache policy and verification of each upstream file type.
 
-Registry files are verified by signature, and tarballs by the checksum in a signed file.
+Registry files are verified by the upstream's `Trust`, and tarballs by the checksum in their entry.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ import msgspec
 from cachetools import LRUCache
 
 from hexhub.domain.rules.known_package import EntryEvidence
-from hexhub.errors import BadUpstreamResponse, HubError
+from hexhub.errors import BadUpstreamResponse, HubError, SignatureFailure
 from hexhub.formats.packages.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
-from hexhub.mirror.cache.file_cache import CachePolicy, FileCache
+from hexhub.mirror.cache.file_cache import CachePolicy, FileCache, Verified
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import Fetched
 from hexhub.mirror.registry import legacy_flags
@@ -28,11 +28,12 @@ from hexhub.mirror.registry.package_facts import PackageFacts
 from hexhub.mirror.registry.signed_files import DECODED_MAX, SignedFiles
 from hexhub.mirror.registry.upstream_removals import UpstreamRemovals, versions_of
 from hexhub.mirror.signatures import verification
-from hexhub.schema import CachedFile, RetainedFlags
+from hexhub.mirror.signatures.trust import (
+    unverified_payload,
+)
+from hexhub.schema import CachedFile, FileAdmission
 
 if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
-
     from hexhub.storage import Storage
     from hexhub.storage.memory import SmallBlobs
 
@@ -48,13 +49,12 @@ class VerifiedFiles(SignedFiles):
         mirrored: FileCache,
         storage: Storage,
         small: SmallBlobs,
-        public_key: RSAPublicKey,
         facts: FactStore,
         detection: HubDetection,
     ) -> None:
-        super().__init__(copies, mirrored, storage, small, public_key)
-        self._downloaded: LRUCache[str, bytes] = LRUCache(DECODED_MAX)
-        """The checksum of each package's latest verified download."""
+        super().__init__(copies, mirrored, storage, small)
+        self._downloaded: LRUCache[str, tuple[bytes, FileAdmission | None]] = LRUCache(DECODED_MAX)
+        """The checksum and admission of each package's latest verified download."""
         self.facts = PackageFacts(self, facts)
         self.removals = UpstreamRemovals(self, self.facts, detection)
         self.on_omitted = self.removals.record_omitted
@@ -65,6 +65,8 @@ class VerifiedFiles(SignedFiles):
             verify=self._verify_package,
             removed=self.removals.evict_if_removed,
             early=True,
+            is_signed=True,
+            has_headers=True,
         )
         self.tarball = CachePolicy(
             site="repo",
@@ -93,24 +95,49 @@ class VerifiedFiles(SignedFiles):
         self.facts.store.put(vouched.removals)
         folder, _, name = vouched.row.path.partition("/")
         if folder == "packages":
-            self._downloaded[name] = vouched.row.checksum
+            self._downloaded[name] = (vouched.row.checksum, vouched.row.admission)
 
     async def _verify_package(
         self, path: str, fetched: Fetched, old: CachedFile | None
-    ) -> RetainedFlags | None:
+    ) -> Verified:
         name = path.removeprefix("packages/")
-        new = await self._if_large(lambda: self.unseal_package(fetched.read(), name), fetched.size)
+        try:
+            new, admission = await self._if_large(
+                lambda: self.admit_package(fetched, name), fetched.size
+            )
+        except SignatureFailure as error:
+            error.hides_changes = old is not None and await self._differs(old, fetched)
+            raise
         before = await self.previous_entry(old)
         with self.cache.rejections.accepting_lasting_rollback(path):
             await self.removals.refuse_replay(before, new)
-        tarballs = self.index.tarballs(name)
+        tarballs = self.index.all_tarballs(name)
         if before is None:
             await self.removals.record_unlisted_tarballs(new, tarballs)
         self._remember(fetched.checksum, new)
-        self._downloaded[name] = fetched.checksum
+        self._downloaded[name] = (fetched.checksum, admission)
         now = self.cache.now()
         entry = EntryEvidence(new, fetched.checksum, now, now)
-        return await self.replace_entry(old, before, entry, tarballs)
+        return await self.replace_entry(old, before, entry, admission, tarballs)
+
+    async def _differs(self, row: CachedFile, fetched: Fetched) -> bool:
+        try:
+            payload = await self.payload(row)
+            return await self.on_thread(lambda: unverified_payload(fetched.read()) != payload)
+        except HubError:
+            return False
+
+    async def has_entry_of_other_key(self, name: str) -> bool:
+        """Whether a package's cached entry was admitted with a key other than the configured one."""
+        if (row := self.index.get_any(f"packages/{name}")) is None:
+            return False
+        if row.admission is not None:
+            return row.admission.key != self.trust.fingerprint
+        try:
+            await self.read_package(row)
+        except HubError as error:
+            return isinstance(error, SignatureFailure)
+        return False
 
     async def previous_entry(self, row: CachedFile | None) -> EntryEvidence | None:
         """Return a cached entry; None if there is none, or if its bytes are lost."""
@@ -124,27 +151,49 @@ class VerifiedFiles(SignedFiles):
         old: CachedFile | None,
         before: EntryEvidence | None,
         new: EntryEvidence,
+        admission: FileAdmission,
         tarballs: Mapping[str, CachedFile],
-    ) -> RetainedFlags | None:
-        """Record what an accepted entry changes, and return the retained flags of its row."""
+    ) -> Verified:
+        """Record what an accepted entry changes."""
         if before is not None:
             self.removals.record_missing(before, versions_of(new.package), new.at)
         known = await self.facts.observe(old, [before, new] if before else [new])
         self.removals.update_tarballs(known, tarballs)
-        return legacy_flags.encode(known, new.at)
+        self._readmit_tarballs(new.package, admission, tarballs)
+        return Verified(admission, legacy_flags.encode(known, new.at))
 
-    async def _verify_tarball(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
+    def _readmit_tarballs(
+        self,
+        package: wire.RegistryPackage,
+        admission: FileAdmission,
+        tarballs: Mapping[str, CachedFile],
+    ) -> None:
+        """Let an entry verify the tarballs of another key or of TLS, without a new download."""
+        for release in package.releases:
+            cached = tarballs.get(release.version)
+            if cached and cached.admission not in (None, admission, self.trust.by_signature):
+                row = self.index.get_any(cached.path)
+                if row is not None and row.checksum == release.outer_checksum:
+                    self.index.put(msgspec.structs.replace(row, admission=admission))
+
+    async def _verify_tarball(
+        self, path: str, fetched: Fetched, old: CachedFile | None
+    ) -> Verified:
         name, _, rest = path.removeprefix("tarballs/").partition("-")
         row = self.index.get(f"packages/{name}")
         package = await self.read_package(row) if row is not None else None
-        # While storage fails, clients receive entries that are not in the index.
-        downloaded = self._decoded.get(self._downloaded.get(name, b""))
         version = rest.removesuffix(".tar")
-        wanted = checksum_of(package, version) or checksum_of(downloaded, version)
+        wanted, admission = checksum_of(package, version), row.admission if row else None
+        if wanted is None:
+            # While storage fails, clients receive entries that are not in the index.
+            checksum, admission = self._downloaded.get(name, (b"", None))
+            if admission != self.trust.by_tls or self.trust.accepts_tls:
+                wanted = checksum_of(self._decoded.get(checksum), version)
         if wanted is None:
             raise BadUpstreamResponse(f"{path}: there is no signed checksum for it")
         if fetched.checksum != wanted:
             raise BadUpstreamResponse(f"{path}: its checksum differs from the signed registry")
+        return Verified(admission or self.trust.by_signature)
 
     async def _verify_docs(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         """Docs are unsigned, so check the format to avoid caching a captive portal's page."""

@@ -20,6 +20,7 @@ from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.cache.file_cache import CacheResult
+from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import AccessDenied, Fetched, Upstream
 from hexhub.mirror.registry.list_poller import ListPoller
@@ -58,7 +59,9 @@ class ReleaseStatuses:
         names: PrivateNames,
         rules: ActiveRules,
         detection: HubDetection,
+        relay: HeaderRelay,
     ) -> None:
+        self._relay = relay
         self._upstream = upstream
         self._detection = detection
         self._files = files
@@ -97,7 +100,13 @@ class ReleaseStatuses:
     async def signed_file(self, name: str) -> CacheResult:
         """Return a package's file for the transparent mirror, which cannot apply facts to it."""
         await self._names.require_requestable(name)
-        find = partial(self._find, name, None, True)
+        path = f"packages/{name}"
+
+        async def find() -> CacheResult:
+            return await self._relay.get(
+                path, self._files.package, await self._poller.confirmation(path)
+            )
+
         return (await self._cache.read(find, lambda copy: self._files.read_package(copy.row)))[0]
 
     async def _read(
@@ -177,6 +186,19 @@ class ReleaseStatuses:
             if found.state is State.UNDETERMINED:
                 return ReleaseStatus(State.ABSENT, found.known, absent_at)
         return replace(found, stale=stale)
+
+    def has_signature_failure(self, status: ReleaseStatus) -> bool:
+        """Whether a signature failure prevents a check of a release that was looked up."""
+        failures, name = self._cache.signature_failures, status.known.name
+        is_unknown = status.state is State.UNDETERMINED
+        paths = [f"packages/{name}"] if PACKAGE_NAME.fullmatch(name) else []
+        if self._upstream.name == PUBLIC or status.stale or is_unknown:
+            paths += ["names", "versions"]  # a vendor's current entry is checked without them
+        return any(map(failures.since if is_unknown else failures.prevents_check, paths))
+
+    def clear_failure(self) -> None:
+        """Let the next lookup request the lists again."""
+        self._update_failed_at = None
 
     async def _lookup_withheld(self, name: str, version: str) -> ReleaseStatus:
         """Use only the cache and the name list, so that the name is not sent.
@@ -277,7 +299,7 @@ class ReleaseStatuses:
 
     async def has_no_lists(self) -> bool:
         """Whether the upstream lacks a list, as opposed to denying access to it."""
-        if self._files.public_key == verification.hexpm_key() or self._files.index.get("versions"):
+        if self._files.trust.has_hexpm_key or self._files.index.get("versions"):
             return False
         if self._probed is None or self._probed[0] <= self._cache.now():
             missing, path = False, "versions" if self._files.index.get("names") else "names"

@@ -43,6 +43,7 @@ class TarballDownloads:
         detection: HubDetection,
     ) -> None:
         self._detection = detection
+        self._files = files
         self._index = files.index
         self._cache = files.cache
         self._names = names
@@ -61,6 +62,8 @@ class TarballDownloads:
             if self._is_public and not rules.rules and self._index.get(f"packages/{name}"):
                 await self._names.require_requestable(name)
                 return ResolvedRelease(KnownPackage(name), version, is_deferred=True)
+        elif cached.admission is None and await self._files.has_entry_of_other_key(name):
+            pass  # an earlier release recorded no key, so the entry's key applies
         elif not rules.needs_facts:
             return ResolvedRelease(KnownPackage(name), version)
         elif cached.removed_at is not None:
@@ -126,6 +129,8 @@ class TarballDownloads:
             entry, known = await self._releases.package(name, newer_than=since)
         # A cached tarball is served even after its removal, since lock files refer to it.
         if version not in known.releases and not self._index.get(_path(name, version)):
+            if self._cache.signature_failures.since(entry.row.path) is not None:
+                raise self._cache.trust.failure()  # the rejected entry may list the release
             raise NotFound
         return ResolvedRelease(known, version, entry)
 

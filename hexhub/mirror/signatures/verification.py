@@ -1,4 +1,4 @@
-"""Verifies the signature, repository and name of upstream registry files, and detects rollbacks."""
+"""Verifies the repository and name of upstream registry files, and detects rollbacks."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ docs/contributing/protocol/registry.md#the-public-key."""
 
 @cache
 def hexpm_key() -> RSAPublicKey:
-    """The key that hex.pm signs with."""
+    """hex.pm's RSA key. Its private half was exposed in November 2026."""
     key = load_der_public_key(base64.b64decode(HEXPM_KEY))
     assert isinstance(key, RSAPublicKey)
     return key
@@ -62,14 +62,6 @@ def public_key(path: Path | None) -> RSAPublicKey:
         ) from None
     except Malformed as error:
         raise CannotStart(f"UPSTREAM_PUBLIC_KEY_FILE: {path}: {error}") from None
-
-
-def verify_signature(body: bytes, key: RSAPublicKey) -> bytes:
-    """Verify a resource's signature and return its payload. Raises BadUpstreamResponse."""
-    try:
-        return wire.unseal(body, key, size_max=PAYLOAD_SIZE_MAX)
-    except Malformed as error:
-        raise BadUpstreamResponse(str(error)) from None
 
 
 def verify_package(payload: bytes, name: str, repository: str = PUBLIC) -> wire.RegistryPackage:

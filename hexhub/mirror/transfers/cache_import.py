@@ -19,7 +19,7 @@ from hexhub.domain.rules.known_package import EntryEvidence, State
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.formats.repository.registry_values import Contradiction
-from hexhub.mirror.cache.file_cache import CachePolicy
+from hexhub.mirror.cache.file_cache import CachePolicy, Verified
 from hexhub.mirror.client.upstream import Fetched
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.upstream_removals import versions_of
@@ -28,7 +28,7 @@ from hexhub.mirror.releases.release_status import ReleaseStatuses
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.signed_lists import SignedLists
 from hexhub.mirror.transfers.file_result import FileResult
-from hexhub.schema import CachedFile, ReleaseFacts, RetainedFlags
+from hexhub.schema import CachedFile, ReleaseFacts
 
 LISTS = ("names", "versions")
 PACKAGES = "packages/"
@@ -74,9 +74,9 @@ class CacheImport:
                 await self._apply_lists()
             return result
 
-    async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
+    async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> Verified:
         """Ignore omitted releases, which `_apply_lists` dates by the export."""
-        await self._files.verify_list(path, fetched, old)
+        return (await self._files.verify_list(path, fetched, old))[0]
 
     async def add_removal(self, name: str, version: str, at: datetime) -> bool:
         """Record a removal that the exporting hub confirmed, unless the release is listed since."""
@@ -113,8 +113,8 @@ class CacheImport:
             when = self._cache.validated_at(old).isoformat(timespec="seconds")
             return FileResult(path, "superseded", f"this hub has a newer copy, validated {when}")
         row, stored = await self._cache.import_file(path, kind, fetched, at)
-        if not stored and (path in LISTS or path.startswith(PACKAGES)):
-            await self._files.payload(row)  # the upstream's key may have been rotated
+        if not stored and path in LISTS:  # the key or the import's options may differ this time
+            await self._files.on_thread(lambda: self._files.admit(fetched))
         if expires and (old is None or old != row or at > self._cache.validated_at(row)):
             # `fetched_at` cannot order the copies: it is capped, in case this clock is behind.
             fetched_at = min(since or at, at, self._cache.now())
@@ -129,7 +129,7 @@ class CacheImport:
         self, path: str, kind: CachePolicy, fetched: Fetched, at: datetime
     ) -> FileResult:
         files, name = self._files, path.removeprefix(PACKAGES)
-        package = await files.on_thread(lambda: files.unseal_package(fetched.read(), name))
+        package, admission = await files.on_thread(lambda: files.admit_package(fetched, name))
         new = EntryEvidence(package, fetched.checksum, at, at)
         old, lists = self._copies.get(path), await self._lists()
         before = await files.previous_entry(old)
@@ -141,12 +141,12 @@ class CacheImport:
             await self._removals.evict_package(name, lists.as_of)
             return FileResult(path, "removed", REMOVED)
 
-        async def verify(
-            path: str, fetched: Fetched, old: CachedFile | None
-        ) -> RetainedFlags | None:
+        async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> Verified:
             if before is not None:
                 _refuse_rollback(before, new, lists)
-            return await files.replace_entry(old, before, new, self._copies.tarballs(name))
+            return await files.replace_entry(
+                old, before, new, admission, self._copies.all_tarballs(name)
+            )
 
         result = await self._store_if_newer(path, replace(kind, verify=verify), fetched, at)
         if files.facts.store.get(name).removals:  # a later validation can restore a release
@@ -176,9 +176,13 @@ class CacheImport:
         if resource.kind == "docs" or removal.checksum is None:
             return FileResult(path, "removed", REMOVED)
 
-        async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+        async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> Verified:
             if fetched.checksum != removal.checksum:
                 raise BadUpstreamResponse(f"{path}: its checksum differs from the signed registry")
+            # A removal does not record how the entry with its checksum was admitted.
+            trust = self._files.trust
+            is_tls = fetched.info.over_tls and trust.admits_tls
+            return Verified(trust.by_tls if is_tls else trust.by_signature)
 
         # The hub would have retained this tarball if the exports had arrived in order.
         await self._store_if_newer(path, replace(kind, verify=verify), fetched, at)

@@ -17,6 +17,7 @@ from hexhub.sites.api import (
     hub_config,
     index,
     invitations,
+    key_lists,
     keys,
     oauth,
     openapi,
@@ -91,3 +92,5 @@ def routes() -> Iterator[Route]:
         for route in resource.routes.under("", when=_wants_no_page):
             clashes = route.method == "GET" and route.pattern in ALSO_IN_THE_REGISTRY
             yield replace(route, when=_wants_api) if clashes else route
+            if (route.method, route.pattern) == ("GET", "/keys/{key}"):
+                yield from key_lists.routes(route)

@@ -7689,6 +7689,9 @@ components:
           - 'null'
         reason:
           type: string
+        signature_failure:
+          description: The cause and the next step, if the upstream's registry has a bad signature.
+          type: string
       required:
       - package
       - reason
@@ -7795,6 +7798,11 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/UncheckedDependency'
+        tls_only:
+          description: The releases whose registry entry was authenticated by HTTPS alone.
+          type: array
+          items:
+            type: string
         stale:
           type: array
           items:
@@ -7890,6 +7898,11 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/UncheckedDependency'
+        tls_only:
+          description: The releases whose registry entry was authenticated by HTTPS alone.
+          type: array
+          items:
+            type: string
         stale:
           type: array
           items:

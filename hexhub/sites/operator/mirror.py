@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
+from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
@@ -12,6 +13,10 @@ from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.operations import trust_report
+from hexhub.mirror.signatures.trust import (
+    is_tls_only,
+)
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline
@@ -21,7 +26,7 @@ from hexhub.sites.shared.configuration import upstreams
 routes = Routes(operator_pipeline)
 
 CACHED_FILE = """{path: str, size: int, sha256: str, etag: str|null, upstream: str,
-    fetched_at: time, removed_at: time|null, checked_at: time, used_at: time}"""
+    fetched_at: time, removed_at: time|null, checked_at: time, used_at: time, tls_only: bool}"""
 
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}
@@ -48,6 +53,7 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
         "removed_at": row.removed_at,
         "checked_at": mirror.mirrored.validated_at(row),
         "used_at": mirror.cached.last_used(row),
+        "tls_only": is_tls_only(row),
     }
 
 
@@ -90,7 +96,9 @@ async def read(call: Call, *, path: Query[str]) -> StreamResponse:
 
 
 async def _verify_signature(mirror: Mirror, row: CachedFile) -> None:
-    """Verify a cached registry file again: the upstream's key may have been rotated since."""
+    """Verify a cached file again: the upstream's key or the verification mode may have changed."""
+    if row.removed_at is None:  # no entry can verify such a tarball again, and no import reads it
+        mirror.trust.require(row)
     if row.path in ("names", "versions") or row.path.startswith("packages/"):
         await mirror.verified.payload(row)
 
@@ -183,19 +191,27 @@ async def list_evicted(call: Call) -> StreamResponse:
     """List the prefetched files of all upstreams that are no longer cached."""
     rows = [
         {"upstream": mirror.upstream.name, "path": path}
-        for mirror in _all_mirrors(call)
+        for mirror in call.hub.upstreams.mirrors()
         for path in await mirror.prefetched.missing()
     ]
     return list_response(call, rows)
 
 
-def _all_mirrors(call: Call) -> list[Mirror]:
-    named = [each.mirror for each in call.hub.upstreams]
-    return named if call.hub.mirror is None else [call.hub.mirror, *named]
+@routes.get("/mirror/trust", allow=READ)
+@Spec(
+    returns="""[{upstream: str, url: str, fingerprint: str, verify: str, failing_files: int,
+    findings: [{level: str, message: str, next_step: str}]}]"""
+)
+async def list_trust(call: Call) -> object:
+    """Report how this node verifies each upstream, and any signature failure."""
+    return [asdict(trust_report.build(mirror)) for mirror in call.hub.upstreams.mirrors()]
 
 
 @routes.get("/mirror/rejected", allow=READ)
-@Spec(returns="[{upstream: str, path: str, reason: str, since: time, accepted_at: time|null}]")
+@Spec(
+    returns="[{upstream: str, path: str, reason: str, since: time, accepted_at: time|null, "
+    "signature_failure: bool}]"
+)
 async def list_rejected(call: Call) -> object:
     """List the signed files of all upstreams that this node has rejected for ten minutes or more."""
     return [
@@ -205,8 +221,9 @@ async def list_rejected(call: Call) -> object:
             "reason": each.reason,
             "since": each.first_at,
             "accepted_at": each.accepted_at,
+            "signature_failure": each.is_signature_failure,
         }
-        for mirror in _all_mirrors(call)
+        for mirror in call.hub.upstreams.mirrors()
         for each in mirror.mirrored.rejections.lasting()
     ]
 

@@ -10,14 +10,25 @@ import msgspec
 from aiohttp.web import StreamResponse
 
 from cluster import ClusterError, View
-from hexhub.errors import BadUpstreamResponse, Invalid, Malformed, NotFound, TooLarge
+from hexhub.errors import (
+    BadUpstreamResponse,
+    Invalid,
+    Malformed,
+    NotFound,
+    SignatureFailure,
+    TooLarge,
+)
 from hexhub.formats.packages.version import Version
 from hexhub.formats.repository import resource_path
 from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.client.upstream import Fetched
 from hexhub.mirror.operations import cache_export, prefetch
+from hexhub.mirror.signatures.trust import (
+    TLS_SETTING,
+)
 from hexhub.mirror.signatures.verification import RolledBack
 from hexhub.mirror.transfers.file_result import FileResult
 from hexhub.schema import ReleaseFacts, UpstreamRemoval
@@ -85,11 +96,13 @@ async def import_file(
     since: Query[str | None],
     etag: Query[str | None],
     superseded: Query[bool],
+    trust_tls: Query[bool],
 ) -> object:
     """Import a file into the cache, verifying it like an upstream download.
 
     `superseded` states that the hub has a newer copy of the list with this file's checksum, so a
-    mismatch is expected. `since` is when the exporting hub downloaded the file.
+    mismatch is expected. `since` is when the exporting hub downloaded the file. With `trust_tls`
+    and HEXHUB_UPSTREAM_VERIFY=tls, the file needs no valid signature.
     """
     mirror = require_mirror(call)
     fetched_at, resource = parse_time(at), resource_path.parse(path)
@@ -101,7 +114,7 @@ async def import_file(
         size_max = (await mirror.cache_policy(path)).size_max
         async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:
             require_unrevoked(call)
-            fetched = Fetched.large(spooled, etag)
+            fetched = Fetched.large(spooled, etag, ResponseInfo(over_tls=trust_tls))
             result = await mirror.imports.add_file(path, fetched, fetched_at, since_time)
     except TooLarge:
         raise Invalid({"path": f"{path} has more than {size_max} bytes"}) from None
@@ -110,6 +123,13 @@ async def import_file(
             f"{error}. If the upstream made this change, run `hexhub mirror evict --path {path}"
             f"{'' if mirror.is_public else f' --upstream {mirror.upstream.name}'}` and import again"
         ) from None
+    except SignatureFailure:
+        advice = "check that both hubs have the same public key for the upstream"
+        if mirror.trust.supports_tls:
+            advice += (
+                f". A file that was admitted without one requires {TLS_SETTING} and --trust-tls"
+            )
+        raise BadUpstreamResponse(f"{path} has a bad signature: {advice}") from None
     except (NotFound, BadUpstreamResponse):
         if not superseded:
             raise

@@ -20,6 +20,9 @@ from hexhub.domain.projects.lock_findings import (
 )
 from hexhub.formats.dependencies.lockfile import ExternalDependency
 from hexhub.formats.text.control_characters import for_terminal
+from hexhub.mirror.signatures.trust import (
+    TLS_SETTING,
+)
 from hexhub.schema import PUBLIC, AcceptedAdvisory
 
 NOT_CHECKED = {
@@ -29,6 +32,7 @@ NOT_CHECKED = {
     OTHER_REPOSITORY: "third-party repository, or no permission to read it",
 }
 CONTRADICTED = "the upstream's list and registry entry disagree"
+BAD_SIGNATURE = "the upstream's registry has a bad signature"
 SUMMARY_MAX = 5
 
 
@@ -77,8 +81,16 @@ class LockReport:
         yield from map(str, self.external)
         for each in self.releases:
             if each.not_checked:
-                reason = CONTRADICTED if each.contradicted else NOT_CHECKED[each.not_checked]
-                yield f"{name(each)} ({reason})"
+                yield f"{name(each)} ({unchecked_reason(each)})"
+
+
+def unchecked_reason(each: CheckedRelease) -> str:
+    """Return why a release was not checked."""
+    if each.contradicted:
+        return CONTRADICTED
+    if each.signature_failure and each.not_checked == OUTAGE:
+        return BAD_SIGNATURE
+    return NOT_CHECKED[each.not_checked or OUTAGE]
 
 
 async def as_json(report: LockReport, threshold: str | None = None) -> dict[str, Any]:
@@ -99,6 +111,7 @@ async def as_json(report: LockReport, threshold: str | None = None) -> dict[str,
         "not_checked": await time_slices.gather(_not_checked_json(report)),
         "not_judged": await time_slices.gather(report.not_checked()),
         "stale": [name(each) for each in report.releases if each.stale],
+        "tls_only": [name(each) for each in report.releases if each.tls_only],
     }
 
 
@@ -127,6 +140,8 @@ def _not_checked_json(report: LockReport) -> Iterator[dict[str, Any]]:
     for each in report.releases:
         if each.not_checked:
             state = {"state": "contradicted"} if each.contradicted else {}
+            if each.signature_failure:
+                state["signature_failure"] = each.signature_failure
             yield _identity(each) | {"reason": each.not_checked} | state
 
 
@@ -198,6 +213,11 @@ def incomplete_message(report: LockReport) -> str:
             "may be private and were not checked. Use an API key that can read them, or list "
             "repositories outside this hub in third_party (--third-party)."
         )
+    if failures := [each.signature_failure for each in report.releases if each.signature_failure]:
+        return (
+            f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases "
+            f"were not checked. For {len(failures)}, {failures[0]}."
+        )
     if contradicted := sum(each.contradicted for each in report.releases):
         return (
             f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases "
@@ -242,4 +262,7 @@ def as_text(report: LockReport) -> str:
     }
     for title, entries in sections.items():
         lines += ["", f"{title}:", *(f"  {entry}" for entry in entries)] if entries else []
+    if tls_only := sum(each.tls_only for each in report.releases):
+        note = f"the registry entries of {tls_only} releases were authenticated by HTTPS alone"
+        lines += ["", f"note: {note} ({TLS_SETTING})"]
     return "\n".join(map(for_terminal, lines)) + "\n"

@@ -19,6 +19,7 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.metrics.history import History, Sample, rates_between, sample
 from hexhub.metrics.page import Metrics
+from hexhub.mirror.operations import trust_report
 from hexhub.schema import Organization, Package, User
 from hexhub.sites.shared.membership import cluster_members
 from hexhub.sites.web.admin import (
@@ -76,6 +77,7 @@ async def show(call: Call) -> StreamResponse:
         width=sparklines.WIDTH,
         height=sparklines.HEIGHT,
         upstream=upstream.state(hub),
+        trust=[trust_report.build(each) for each in hub.upstreams.mirrors()],
         damaged=hub.storage.damaged,
     )
 

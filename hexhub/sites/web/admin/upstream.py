@@ -8,12 +8,11 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.operations import mirror_settings
 from hexhub.errors import Errors, Invalid, NotFound
-from hexhub.formats.crypto import signing_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.mirror.client.upstream import KEY_COMMAND, Site
-from hexhub.mirror.operations import upstream_check
+from hexhub.mirror.operations import trust_report, upstream_check
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -76,7 +75,7 @@ def _page(
         bounds=mirror_settings.BOUNDS,
         errors=errors or {},
         trials=trials,
-        fingerprint=hub.mirror and signing_key.fingerprint(hub.mirror.verified.public_key),
+        trust=[trust_report.build(each) for each in hub.upstreams.mirrors()],
     )
 
 
@@ -92,6 +91,8 @@ def state(hub: Hub) -> dict[str, Any] | None:
         words, mark = "key unknown", "bad"
     elif upstream.settings.paused:
         words, mark = "paused", "warn"
+    elif hub.mirror.signature_failures.lasting():
+        words, mark = "bad signature", "bad"
     elif circuit.state == "closed":
         untried = circuit.last_answer is None and circuit.last_error is None
         words, mark = ("no requests yet", "") if untried else ("healthy", "good")

@@ -252,8 +252,8 @@ async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back
     copies.removed.clear()
     copies._surveyed = False
     with patch.object(copies, "batches", side_effect=MemoryError), pytest.raises(MemoryError):
-        await copies.load_removed()
-    await copies.load_removed()
+        await copies.load_marks()
+    await copies.load_marks()
     assert copies.removed == {"tarballs/larch-1.0.0.tar"}
 
     # A rule that needs facts has none of it.

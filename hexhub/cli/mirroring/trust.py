@@ -1,0 +1,54 @@
+"""Reports how the hub verifies its upstreams, and guards the import of unsigned files."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import Any
+
+from hexhub.cli.common.failures import is_unknown_route
+from hexhub.cli.diagnostics.checks_local import Finding
+from hexhub.cli.framework.node import Failed, Options
+
+IMPORT_REQUIREMENTS = (
+    "HEXHUB_UPSTREAM_VERIFY=tls on every node of the importing hub, and --trust-tls"
+)
+
+
+def check_trust(options: Options) -> Iterator[Finding]:
+    """Report signature failures, the verification mode, and upstreams that could forge files."""
+    reports = _request_reports(options)
+    if reports is None:
+        yield Finding("signatures", "note", "not checked: the node runs a release before 0.7.0")
+    for report in reports or ():
+        for each in report["findings"]:
+            yield Finding("signatures", each["level"], each["message"], each["next_step"])
+
+
+def require_tls_import(options: Options, upstreams: Collection[str], *, trust_tls: bool) -> None:
+    """Raise Failed unless the hub will admit the unsigned files of these upstreams.
+
+    A partial import would add a newer export's removals and lists without its entries.
+    """
+    if not upstreams:
+        return
+    problem = (
+        f"nothing was imported: the export has files of {', '.join(upstreams)} without a valid "
+        f"signature. If you trust the exporting hub and the transfer, use {IMPORT_REQUIREMENTS}"
+    )
+    if not trust_tls:
+        raise Failed(problem)
+    reports = _request_reports(options)
+    if reports is None:
+        raise Failed(f"{problem}. First upgrade this hub to 0.7.0 or later")
+    for report in reports:
+        if (name := report["upstream"]) in upstreams and report["verify"] != "tls":
+            raise Failed(f"{problem}. That setting is not in effect for {name}: run hexhub doctor")
+
+
+def _request_reports(options: Options) -> Any:
+    try:
+        return options.request("GET", "/mirror/trust")
+    except Failed as error:
+        if not is_unknown_route(error):
+            raise
+        return None
