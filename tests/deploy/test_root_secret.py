@@ -113,10 +113,11 @@ def test_an_upgrade_from_a_release_keeps_the_secret_and_restarts_pods(
 
 
 @pytest.mark.parametrize("reuse", [[], ["--reuse-values"]], ids=["new values", "reused values"])
+@pytest.mark.parametrize("version", [PREVIOUS_VERSION, "0.5.0"])
 def test_the_previous_chart_is_upgraded_and_rolled_back_with_its_secret(
-    release, released_charts, reuse
+    release, released_charts, version, reuse
 ):
-    release.helm("install", released_charts[PREVIOUS_VERSION])
+    release.helm("install", released_charts[version])
     generated, pod = release.mounted_secret(), release.pod()
     release.upgrade(*reuse)
     assert release.mounted_secret() == generated

@@ -108,8 +108,9 @@ def test_a_job_is_lost_when_its_node_is_killed(start_site, monkeypatch):
     assert "was lost: node hub2" in site(f"job attach {job['id']}", 6)
 
 
-def test_members_of_the_previous_release_receive_and_forward_commands(start_site):
-    site = start_site(2, root=releases.check_out(releases.PREVIOUS))
+@releases.previous_and(releases.SIXTH)
+def test_members_of_the_previous_release_receive_and_forward_commands(start_site, release):
+    site = start_site(2, root=releases.check_out(release))
     new, old = site.cluster
     site.key = old.create_key("root", "admin")
     upgrade(new, site.cluster)

@@ -17,6 +17,7 @@ THIRD = "ec30c8d1f03683240efe275e115a7cf692198e6e"
 FOURTH = "93f07a44085fbc9339dc9045cdc820dc7a84141a"
 FIFTH = "22149cbb46b9acc6cb73f05b714364f8c15905c1"
 SIXTH = "7631e019d3f1912e7e39aedad95d643156db9cf7"
+V0_6_0 = "3aaaa392911de533aa530a988d170950d50c65d7"
 VERSIONS = {
     FIRST: "0.1.0",
     SECOND: "0.1.0",
@@ -24,9 +25,10 @@ VERSIONS = {
     FOURTH: "0.3.0",
     FIFTH: "0.4.0",
     SIXTH: "0.5.0",
+    V0_6_0: "0.6.0",
 }
 """The version that each release reports, oldest first."""
-SCHEMAS = {"0.1.0": 1, "0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.5.0": 4}
+SCHEMAS = {"0.1.0": 1, "0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.5.0": 4, "0.6.0": 5}
 ALL = tuple(VERSIONS)
 PREVIOUS = ALL[-1]
 PREVIOUS_VERSION = VERSIONS[PREVIOUS]

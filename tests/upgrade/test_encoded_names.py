@@ -12,13 +12,12 @@ import sys
 from tests.upgrade import encoded_names, releases
 
 
-def test_no_stored_field_or_message_tag_is_renamed_or_removed():
-    release = releases.check_out(releases.PREVIOUS)
+@releases.previous_and(releases.SIXTH)
+def test_no_stored_field_or_message_tag_is_renamed_or_removed(release):
+    code = releases.check_out(release)
     command = [sys.executable, encoded_names.__file__]
-    old = json.loads(
-        subprocess.check_output(command, env=os.environ | {"PYTHONPATH": str(release)})
-    )
-    assert old["source"].startswith(str(release))
+    old = json.loads(subprocess.check_output(command, env=os.environ | {"PYTHONPATH": str(code)}))
+    assert old["source"].startswith(str(code))
     examples = {"cluster message Knock", "hexhub message Put", "table keys.permissions.domain"}
     assert examples <= set(old["names"])
     assert set(old["names"]) - encoded_names.describe() == set()

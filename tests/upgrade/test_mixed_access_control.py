@@ -71,7 +71,7 @@ def check_suspensions(new, old):
     until(lambda: fetches() == {200}, "a second resume overrides SCIM")
 
 
-@releases.previous_and(releases.SECOND)
+@releases.previous_and(releases.SECOND, releases.SIXTH)
 def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", WORKERS="2", **sso)
@@ -110,7 +110,7 @@ def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso, rele
         members.stop()
 
 
-@releases.previous_and(releases.FOURTH)
+@releases.previous_and(releases.FOURTH, releases.SIXTH)
 def test_grants_and_group_removals_hold_with_an_older_member(tmp_path, sso, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **sso)
@@ -157,7 +157,7 @@ def test_grants_and_group_removals_hold_with_an_older_member(tmp_path, sso, rele
         members.stop()
 
 
-@releases.previous_and(releases.FOURTH)
+@releases.previous_and(releases.FOURTH, releases.SIXTH)
 def test_offboarding_reports_an_older_key_during_and_after_the_upgrade(tmp_path, release):
     root = releases.check_out(release)
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")

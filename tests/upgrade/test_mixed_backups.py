@@ -99,7 +99,7 @@ def assert_signed(node, pem, name="reviewed"):
         assert envelope.unseal(node.request("GET", path).body, key, size_max=1 << 20)
 
 
-@releases.previous_and(releases.SECOND, releases.THIRD)
+@releases.previous_and(releases.SECOND, releases.THIRD, releases.SIXTH)
 def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release):
     root, stalling = releases.check_out(release), package("stalls")
     with ExitStack() as stack:

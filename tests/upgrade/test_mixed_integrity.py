@@ -23,7 +23,7 @@ def tables(node):
     return state_file(Path(node.environment["DATA_DIR"]) / "cluster")
 
 
-@releases.previous_and(releases.FOURTH)
+@releases.previous_and(releases.FOURTH, releases.SIXTH)
 def test_check_roll_back_upgrade_and_rebuild(tmp_path, release):
     old = releases.check_out(release)
     members = start(tmp_path, 3, root=old, CLUSTER_EXPECT="3")

@@ -9,6 +9,11 @@ CREATE = ("key", "create", "limited", "--org", "acme", "--preset")
 PRESETS = (("publish-only",), ("fetch-packages", "--package", "core"))
 
 
+def check_preset(creator, other, preset):
+    key = creator.command(*CREATE, *preset).strip()
+    assert other.request("GET", "/repos/acme/packages/core", key=key).status == 200
+
+
 @releases.previous_and(releases.SIXTH)
 def test_limited_keys_wait_for_the_last_member(tmp_path, release):
     members = start(tmp_path, 2, root=releases.check_out(release), HEXHUB_README_PICTURES="false")
@@ -20,12 +25,15 @@ def test_limited_keys_wait_for_the_last_member(tmp_path, release):
         first.must_publish(package("core"), first.create_key("mara", "api"), organization="acme")
         upgrade(first, members)
         for preset in PRESETS:
-            assert "until every cluster member runs" in first.try_command(*CREATE, *preset).stderr
+            if releases.is_before(release, releases.V0_6_0):
+                refusal = first.try_command(*CREATE, *preset).stderr
+                assert "until every cluster member runs" in refusal
+            else:
+                check_preset(first, last, preset)
 
         upgrade(last, members)
         wait_for_migration(members)
         for preset in PRESETS:
-            key = first.command(*CREATE, *preset).strip()
-            assert last.request("GET", "/repos/acme/packages/core", key=key).status == 200
+            check_preset(first, last, preset)
     finally:
         members.stop()

@@ -7,7 +7,7 @@ from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 
 
-@releases.previous_and(releases.FOURTH)
+@releases.previous_and(releases.FOURTH, releases.SIXTH)
 def test_only_an_oversized_move_requires_batches_on_every_member(tmp_path, release):
     has_batches = not releases.is_before(release, releases.FIFTH)
     root = releases.check_out(release)

@@ -1,4 +1,4 @@
-"""Inheritance is previewed during a rolling upgrade, and starts with the migration."""
+"""Inheritance is previewed during a rolling upgrade, and starts with the migration to schema 5."""
 
 from tests.hexhub.packages import package
 from tests.support.members import start
@@ -7,6 +7,11 @@ from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
 
 TARBALL = "/tarballs/pine-1.0.0.tar"
+
+
+def check_inheritance(members, reporter):
+    until(lambda: all(each.request("GET", TARBALL).status == 404 for each in members), "closed")
+    assert "is inherited from hub1 on hub2, hub3" in reporter.command("doctor")
 
 
 @releases.previous_and(releases.SIXTH)
@@ -20,19 +25,21 @@ def test_inheritance_starts_with_the_migration(tmp_path, release):
         strict.must_publish(package("pine"), strict.create_key("mara", "api"))
         for node in (strict, unset):
             upgrade(node, members)
-        preview = "ANONYMOUS_READ=false will be inherited from hub1 on hub2"
-        until(lambda: preview in unset.try_command("doctor").stdout, "the preview")
-        assert "the settings of hub3 are unknown" in strict.try_command("doctor").stdout
-        assert unset.request("GET", TARBALL).status == 200
+        if releases.is_before(release, releases.V0_6_0):
+            preview = "ANONYMOUS_READ=false will be inherited from hub1 on hub2"
+            until(lambda: preview in unset.try_command("doctor").stdout, "the preview")
+            assert "the settings of hub3 are unknown" in strict.try_command("doctor").stdout
+            assert unset.request("GET", TARBALL).status == 200
+        else:
+            check_inheritance(members, last)
         assert {each.request("GET", "/health/ready").status for each in members} == {200}
 
-        archive = str(tmp_path / "older.tar.gz")  # with rows of a table that it does not know
+        archive = str(tmp_path / "older.tar.gz")  # with rows of a table that 0.5.0 does not know
         last.command("backup", "create", archive, "--without-secrets")
         last.command("backup", "verify", archive)
 
         upgrade(last, members)
         wait_for_migration(members)
-        until(lambda: all(each.request("GET", TARBALL).status == 404 for each in members), "closed")
-        assert "is inherited from hub1 on hub2, hub3" in last.command("doctor")
+        check_inheritance(members, last)
     finally:
         members.stop()

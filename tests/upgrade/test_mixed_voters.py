@@ -12,7 +12,7 @@ from tests.upgrade.test_rolling_upgrade import upgrade
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 
 
-@releases.previous_and(releases.FOURTH)
+@releases.previous_and(releases.FOURTH, releases.SIXTH)
 def test_voters_change_under_an_older_leader(tmp_path, release):
     code = releases.check_out(release)
     with ExitStack() as stack:

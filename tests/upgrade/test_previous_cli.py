@@ -54,7 +54,7 @@ def exit_codes(folder, node_code, cli_code):
         key = node.create_key("mara", "api")
         for version in ("1.0.0", "1.2.0"):
             assert node.publish(package("core", version), key, "acme").status == 201
-        if node_code == ROOT:  # a permission that the CLI does not know
+        if node_code == ROOT:  # a permission that the CLI of 0.5.0 does not know
             node.command("key", "create", "new", "--org", "acme", "--preset", "publish-only")
         done = run([sys.executable, "-c", RUN_COMMANDS], cwd=cli_code, environment=node.environment)
         assert done.code == 0, done.text
@@ -63,8 +63,9 @@ def exit_codes(folder, node_code, cli_code):
         assert node.stop() == 0
 
 
-def test_the_exit_codes_are_those_of_its_own_node(tmp_path):
-    previous = releases.check_out(releases.PREVIOUS)
+@releases.previous_and(releases.SIXTH)
+def test_the_exit_codes_are_those_of_its_own_node(tmp_path, release):
+    previous = releases.check_out(release)
     expected = exit_codes(tmp_path / "old", previous, previous)
     assert expected["export --json"] == 0
     assert list(expected.values()).count(0) > 60

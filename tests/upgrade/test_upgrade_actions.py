@@ -71,7 +71,7 @@ def test_a_rolling_upgrade_reports_the_migration_and_then_the_actions(tmp_path):
         findings, actions = report(first)
         assert (findings["upgrade"]["level"], actions) == ("ok", [])
 
-        for release in (releases.FIFTH, releases.PREVIOUS):
+        for release in (releases.FIFTH, releases.SIXTH, releases.PREVIOUS):
             first.root = releases.check_out(release)  # only the CLI
             assert "has a quorum" in first.command("cluster", "status")
             assert report(first)[0]["versions"]["level"] == "ok"
