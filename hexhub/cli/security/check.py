@@ -23,7 +23,7 @@ RESPONSE_SIZE_MAX = 32 * 1024 * 1024
 REQUEST_TIMEOUT_S = 60.0
 ADVICE = {
     403: "set HEX_API_KEY to a key that can read the private packages, or use --third-party",
-    503: "retry later, or use --allow-incomplete",
+    503: "the report names the cause. For an outage, retry later or use --allow-incomplete",
 }
 REPORT = re.compile(r'\A[0-9 of]{2,20}releases in |"not_judged":|"runs":')
 """Distinguishes the report of a 0.1 hub, which has no outcome header, from a proxy's sign-in page."""

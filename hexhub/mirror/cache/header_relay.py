@@ -35,6 +35,8 @@ class HeaderRelay:
         """Like `FileCache.get`, with the latest headers. In an outage, they may have expired."""
         cache = self._cache
         copy = await cache.find(path, kind, patient=not kind.stale, listed=listed)
+        if copy.state == "hit" and cache.headers.get(copy.row) is None:
+            await self._copy_from_peer(copy.row)
         if self._is_due(copy.row):
             copy = await self._renew(copy, kind)
         cache.count_response(copy, kind)
@@ -63,7 +65,7 @@ class HeaderRelay:
         return copy
 
     async def _copy_from_peer(self, row: CachedFile) -> None:
-        """The responsible member has the last headers that arrived before an outage."""
+        """Get the responsible member's last headers, without an upstream request."""
         if (coordinator := self._cache.coordinator) is not None:
             with suppress(NotFound, TimeoutError):
                 async with asyncio.timeout(PEER_WAIT_S):

@@ -72,6 +72,9 @@ async def respond(
     elif options.threshold and report.inaccessible:
         # Retrying cannot help, and a job that tolerates outages must still notice a missing key.
         status, message = 403, lock_reports.incomplete_message(report)
+    elif options.threshold and any(each.signature_failure for each in report.releases):
+        # Unlike an outage, this never ends, so tolerating it would disable the gate.
+        status, message = 503, lock_reports.incomplete_message(report)
     elif options.threshold and outcome == "incomplete" and not options.allow_incomplete:
         advice = "Retry later, or set allow_incomplete=true."
         status, message = 503, f"{lock_reports.incomplete_message(report)} {advice}"

@@ -1823,7 +1823,7 @@ paths:
           type: string
       - name: allow_incomplete
         in: query
-        description: Return 200 instead of 503 for an incomplete check.
+        description: Return 200 instead of 503 if an upstream outage leaves the check incomplete.
         schema:
           type: boolean
       - name: file
@@ -2247,7 +2247,7 @@ paths:
           type: string
       - name: allow_incomplete
         in: query
-        description: Return 200 instead of 503 for an incomplete check.
+        description: Return 200 instead of 503 if an upstream outage leaves the check incomplete.
         schema:
           type: boolean
       - name: file
