@@ -32,6 +32,7 @@ from bench.http import incompressible
 from bench.nodes import BenchNode
 from hexhub.formats.repository import registry as wire, registry_chunks
 from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.trust import Trust
 from hexhub.repositories import signing
 from tests.support import packages
 
@@ -223,7 +224,7 @@ def registry() -> tuple[str, str]:
     old = registry_chunks.split(payload)[1]
 
     def take() -> None:
-        new = registry_chunks.split(verification.verify_signature(body, key.public_key()))[1]
+        new = registry_chunks.split(Trust(key.public_key()).admit(body, over_tls=False)[0])[1]
         verification.refuse_list_rollback(old, new, dated=False)
 
     def build() -> None:

@@ -158,6 +158,8 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
         hexhub_node_state{{{replica},state="unjoined"}} 1
         hexhub_node_former_member{{{replica}}} 1
         hexhub_node_state{{{other},state="superseded"}} 1
+        hexhub_upstream_signature_failures{{{voter},upstream="hexpm"}} 0
+        hexhub_upstream_signature_failures{{{other},upstream="hexpm"}} 3
         hexhub_mirror_circuit{{{voter},state="open"}} 0
         hexhub_mirror_circuit{{{voter},state="half-open"}} 1
         hexhub_mirror_circuit{{{other},state="half-open"}} 0
@@ -169,6 +171,7 @@ def test_alerts_distinguish_hubs_and_roles(tmp_path):
     expected = {
         ("HexHubReplicaStale", "a"),
         ("HexHubUpstreamAway", "a"),
+        ("HexHubUpstreamSignatureFailure", "b"),
         ("HexHubNoLeader", "b"),
         ("HexHubBackupOld", "b"),
         ("HexHubBackupsSuspended", "b"),

@@ -81,8 +81,8 @@ class World:
 
 
 @asynccontextmanager
-async def open_world(folder, *arguments, **options):
-    async with hex_upstream.serving(*arguments, **options) as upstream, AsyncExitStack() as stack:
+async def open_world(folder, *arguments, serving=hex_upstream.serving, **options):
+    async with serving(*arguments, **options) as upstream, AsyncExitStack() as stack:
         yield World(folder, stack, upstream)
 
 

@@ -10,7 +10,6 @@ import pytest
 
 from hexhub.domain.rules.known_package import State
 from hexhub.mirror.client.connection_slots import ConnectionSlots
-from hexhub.mirror.signatures import verification
 from hexhub.repositories import signing
 from tests.hexhub import hubs
 from tests.hexhub.mirror.registry.test_upstream_removals import Staff
@@ -115,13 +114,13 @@ async def test_concurrent_requests_after_a_restart_share_their_work(
 
         monkeypatch.setattr(hub.hub.storage, "open", open_later)
         count(signing, "sign")
-        count(verification, "verify_signature")
+        count(hub.hub.mirror.trust, "read")
         requests = asyncio.gather(*(hub.nobody.get(path) for _ in range(20)))
         await eventually(lambda: hub.hub.mirror.mirrored.answers.total() == 20)
         release.set()
         assert {response.status for response in await requests} == {200}
         assert (calls["open"], calls["sign"]) == (1, 1)
-        assert calls["verify_signature"] <= 2  # to decode the package, and to sign its payload
+        assert 1 <= calls["read"] <= 2  # to decode the package, and to sign its payload
 
 
 @pytest.mark.parametrize("version", [None, "1.0.1"])

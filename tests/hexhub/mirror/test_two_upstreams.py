@@ -15,6 +15,7 @@ from hexhub.domain.rules.known_package import State
 from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
+from hexhub.mirror.client.upstream import Fetched
 from hexhub.mirror.mirror import Mirror
 from hexhub.schema import CachedFile, CachedFileUse
 from hexhub.sites.shared.configuration import upstreams
@@ -177,9 +178,10 @@ async def test_removal_affects_only_its_upstream(both):
 
 async def test_file_signed_for_the_other_repository_is_rejected(both):
     body = await both.public.verified.read(both.public.copies.get("packages/pine"))
-    assert isinstance(both.public.verified.unseal_package(body, "pine"), wire.RegistryPackage)
+    file = Fetched.small(body, None)
+    assert isinstance(both.public.verified.admit_package(file, "pine")[0], wire.RegistryPackage)
     with pytest.raises(BadUpstreamResponse, match="repository is 'hexpm', not 'acme'"):
-        both.vendor.verified.unseal_package(body, "pine")
+        both.vendor.verified.admit_package(file, "pine")
 
 
 async def test_tasks_and_peer_services_have_distinct_names(both):

@@ -30,6 +30,7 @@ READ = (
     "GET /mirror/evicted",
     "GET /mirror/facts",
     "GET /mirror/rejected",
+    "GET /mirror/trust",
     "GET /mirror/removed",
     "GET /mirror/stats",
     "POST /mirror/verify",

@@ -303,6 +303,9 @@ API = (
         ),
         "GET /keys": ask(person),
         "GET /keys/{key}": ask(person),
+        # Without a mirror, these are keys too. `test_header_relay.py` covers the key lists.
+        "GET /keys/intermediate": ask(person, found=False),
+        "GET /keys/signing": ask(person, found=False),
         "POST /keys": ask(own_keys, {"name": ""}),
         "DELETE /keys/{key}": ask(own_keys, again=_spare_key),
         "DELETE /keys": ask(own_keys, tried_by=lambda caller: not own_keys(caller)),
@@ -446,6 +449,11 @@ REPOSITORY = (
     _repository(everybody, "pub")
     | _below("/repos/{repository}", _repository(fetches_package, "sec", lists=fetches))
     | _below("/upstreams/{repository}", _of_vendor(_repository(fetches, "sec")))
+    | {
+        f"GET /{base}/{{repository}}/keys/{name}": ask(fetches, path={"repository": "vendor"})
+        for base in ("repos", "upstreams")
+        for name in ("intermediate", "signing")
+    }
     | {
         "GET /repos/{repository}/policies/{policy}": ask(fetches),
         "GET /upstreams/{repository}/public_key": ask(fetches, path={"repository": "vendor"}),

@@ -17,6 +17,7 @@ from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
+from hexhub.mirror.client.upstream import Fetched
 from hexhub.sites.shared.configuration import rule_verdicts
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
@@ -200,7 +201,7 @@ async def test_entries_that_an_upstream_hub_filters_are_followed(
 
     async def versions_after_serving(*versions: str) -> tuple[str, ...]:
         body = (await pair.upstream.nobody.get("/packages/pine")).body
-        whole = mirror.verified.unseal_package(body, "pine")
+        whole, _ = mirror.verified.admit_package(Fetched.small(body, None), "pine")
         left = replace(whole, releases=tuple(r for r in whole.releases if r.version in versions))
         pair.between.replayed["/packages/pine"] = wire.seal(wire.encode_package(left), key)
         pair.hub.clock.ahead += timedelta(minutes=5)

@@ -124,6 +124,29 @@ def test_lists_are_split_and_joined_without_a_change() -> None:
     assert wire.join(entries.values(), repository) == payload
 
 
+@pytest.mark.parametrize(
+    "unknown",
+    [
+        "1801",
+        "18ffffffffffffffffff01",
+        "190a0a0a0a0a0a0a0a",
+        "1d0a0a0a0a",
+        "fa01020a00",
+        "1b0a01611c",
+    ],
+    ids=["varint", "negative", "fixed64", "fixed32", "two-byte tag", "group"],
+)
+def test_unknown_fields_of_a_list_are_skipped(unknown):
+    extra = bytes.fromhex(unknown)
+    first = wire.names_chunk(wire.NamesEntry("a", NOW))
+    second = bytes([0x0A, len(extra) + 3]) + extra + b"\x0a\x01b"
+    payload = wire.join([extra, first, extra, second], "hexpm") + extra
+    assert [each.name for each in wire.decode_names(payload).packages] == ["a", "b"]
+    assert registry_chunks.split(payload) == ("hexpm", {"a": first, "b": second})
+    with pytest.raises(Malformed):
+        registry_chunks.split(payload[:-1])
+
+
 @given(st.binary(max_size=300))
 def test_no_bytes_make_the_split_of_a_list_fail_in_an_unforeseen_way(data: bytes) -> None:
     with suppress(Malformed):

@@ -19,6 +19,7 @@ from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, StorageFull
 from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.trust import Trust
 from hexhub.schema import AuditRecord, CachedFile, Job, User
 from hexhub.tasks.jobs import Progress
 from tests.hexhub import hubs, mirrors
@@ -183,7 +184,7 @@ async def test_the_upstream_is_asked_now_and_its_signature_is_looked_at(place: P
 async def test_an_upstream_with_another_key_is_not_believed(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(place.hub.mirror.verified, "public_key", verification.hexpm_key())
+    monkeypatch.setattr(place.hub.mirror.verified, "trust", Trust(verification.hexpm_key()))
     asked = await place.press("/admin/upstream", "/admin/upstream/test")
     assert "invalid response" in asked.text
     assert "signature verified" not in asked.text

@@ -1,0 +1,116 @@
+"""A signature failure keeps cached builds working, but is not treated as an outage."""
+
+import json
+
+import pytest
+
+from hexhub.formats.repository.registry_values import Severity
+from tests.hexhub.browser import Browser
+from tests.hexhub.mirror.release_checks import gate, open_world, settle
+from tests.hexhub.mirror.signing_checks import PINE, SETTING, TARBALL, get, reload_tls, statuses
+from tests.support import chained_upstream
+from tests.support.chained_upstream import Phase
+from tests.support.locks import mix_lock
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with open_world(tmp_path, serving=chained_upstream.serving) as world:
+        world.upstream.publish("pine", "1.0.0")
+        world.upstream.publish("oak", "1.0.0")
+        yield world
+
+
+@pytest.fixture
+async def node(world):
+    """A hub that cached pine just before the upstream ended its RSA signature."""
+    node = await world.start("hub")
+    assert (await statuses(node, TARBALL), await check(node)) == ([200], {"passed"})
+    world.upstream.enter(Phase.NO_RSA)
+    return node
+
+
+def check(node):
+    return gate(node.hub.nobody, "pine", "1.0.0")
+
+
+async def test_a_failed_download_names_the_cause_immediately(world, node):
+    await world.advance(minutes=3)
+    assert "X-Hex-Message" not in (await get(node, f"/repo{PINE}")).headers
+    world.upstream.publish("pine", "1.1.0")
+    await world.advance(seconds=10)
+    for path in ("/packages/oak", "/repo/packages/oak", "/tarballs/pine-1.1.0.tar"):
+        refused = await get(node, path)
+        assert (refused.status, SETTING.encode() in refused.body) == (502, True)
+        assert SETTING in refused.headers["X-Hex-Message"]
+    outdated = await get(node, f"/repo{PINE}")
+    assert (outdated.status, SETTING in outdated.headers["X-Hex-Message"]) == (200, True)
+    assert await statuses(node, TARBALL) == [200]
+
+
+async def test_the_gate_is_incomplete_after_five_minutes(world, node):
+    await world.advance(minutes=3)
+    assert await check(node) == {"passed"}
+    await world.advance(minutes=2)
+    lock = world.folder / "mix.lock"
+    lock.write_bytes(mix_lock({"pine": "1.0.0"}))
+    for options in ([], ["--allow-incomplete"]):
+        done = await node("check", str(lock), "--hub", node.hub.url, "--fail", "high", *options)
+        assert (done.code, SETTING in done.out) == (6, True)
+
+
+@pytest.mark.parametrize("valid", [[], [PINE], ["/names", "/versions"]])
+async def test_the_first_check_of_an_idle_hub_is_incomplete(world, node, valid):
+    world.upstream.enter(Phase.BOTH)
+    world.upstream.freeze(*valid)
+    world.upstream.enter(Phase.NO_RSA)
+    await world.advance(hours=1)
+    assert await check(node) == {"incomplete"}
+
+
+async def test_a_failure_outlasts_a_restart_and_an_outage_until_a_valid_file(world, node):
+    await world.advance(minutes=6)
+    await check(node)
+    world.upstream.enter(Phase.OUTAGE)
+    assert await check(await world.start("hub")) == {"incomplete"}
+    world.upstream.enter(Phase.BOTH)
+    assert await check(await world.start("hub")) == {"passed"}
+    world.upstream.enter(Phase.OUTAGE)
+    await world.advance(minutes=6)
+    assert await check(await world.start("hub")) == {"passed"}
+
+
+async def test_a_repeated_failure_writes_nothing_and_the_setting_ends_it_immediately(world, node):
+    world.upstream.set_advisories("pine", "1.0.0", Severity.HIGH)
+    applied = set()
+    for _ in range(4):
+        await world.advance(minutes=6)
+        assert await check(node) == {"incomplete"}
+        await settle(node)
+        applied.add(node.hub.hub.store.applied)
+    assert len(applied) == 1
+    reload_tls(node, True)
+    assert await check(node) == {"advisory"}
+
+
+async def test_doctor_the_metric_and_the_overview_report_a_lasting_failure(world, node):
+    await node.hub.user("root", admin=True, password="a long password")
+    browser = Browser(node.hub)
+    await browser.sign_in("root", "a long password")
+
+    async def reports():
+        await node.hub.hub.mirror.signature_retries.run()
+        findings = json.loads((await node("doctor", "--json")).out)["findings"]
+        return (
+            [each["level"] for each in findings if SETTING in each["fix"]],
+            b'signature_failures{upstream="hexpm"} 1.0' in (await get(node, "/metrics")).body,
+            SETTING in (await browser.get("/admin")).text,
+        )
+
+    await get(node, "/packages/oak")
+    assert await reports() == (["note"], False, False)
+    await world.advance(minutes=5)
+    assert await reports() == (["bad"], True, True)
+    reload_tls(node, True)
+    assert await reports() == ([], False, False)
+    assert SETTING in (await browser.get("/admin/upstream")).text
