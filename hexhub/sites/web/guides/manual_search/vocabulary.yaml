@@ -350,6 +350,7 @@ topics:
     patched package, faster builds, without internet, bandwidth, verify upstream packages,
     purge cache, install Hex and rebar3, private name on hex.pm, public dependencies, cache full,
     mirror all of hex.pm, asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
+  upstream-signing: Hex 2.8, bad signature, key lists, freshness header, RSA cutoff, trust TLS, emSign
   air-gap: air gap, offline hub, sneakernet, isolated network
   allowed-sources: >-
     GitHub dependency, heroicons, daisyui, precompiled NIF, rustler, esbuild, tailwind, bun,
