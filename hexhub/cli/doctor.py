@@ -22,6 +22,7 @@ from hexhub.cli.diagnostics import (
 from hexhub.cli.diagnostics.checks_backups import check_backups
 from hexhub.cli.diagnostics.checks_local import Finding, now
 from hexhub.cli.diagnostics.checks_storage import check_storage
+from hexhub.cli.diagnostics.checks_trust_store import check_trust_store
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, show
@@ -55,6 +56,7 @@ def _check_all(options: Options, skipped: set[str]) -> Iterator[Finding]:
         node = options.request("GET", "/whoami")["node"]  # fails once for invalid credentials
         yield from _check_hub(options, skipped)
         yield from check_storage(options)
+        yield from check_trust_store(options)
         fix = "run doctor on each node's machine"
         yield Finding("machine", "note", f"not checked on {node}: {MACHINE_CHECKS}", fix)
         return
@@ -71,6 +73,7 @@ def _check_all(options: Options, skipped: set[str]) -> Iterator[Finding]:
     yield from _check_hub(options, skipped)
     yield from checks_network.check_bucket(config)
     yield from check_storage(options)
+    yield from check_trust_store(options)
     yield from checks_network.check_smtp(config)
     yield from checks_network.check_upstream(config)
 

@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 import ssl
+import threading
 from pathlib import Path
+from weakref import WeakSet
+
+_contexts: WeakSet[ssl.SSLContext] = WeakSet()
+_contexts_lock = threading.Lock()
 
 
 def client_context(ca_file: Path | str | None) -> ssl.SSLContext:
@@ -15,4 +20,16 @@ def client_context(ca_file: Path | str | None) -> ssl.SSLContext:
     context = ssl.create_default_context()
     if ca_file is not None:
         context.load_verify_locations(ca_file)
+    with _contexts_lock:
+        _contexts.add(context)
     return context
+
+
+def loaded_certificates() -> set[bytes]:
+    """Return the authorities (DER) in this process's contexts.
+
+    Call it on the event loop: in older Pythons, it is unsafe during another thread's handshake.
+    """
+    with _contexts_lock:
+        contexts = list(_contexts)
+    return {each for context in contexts for each in context.get_ca_certs(binary_form=True)}

@@ -51,6 +51,7 @@ ROUTES = {
     "GET /cluster": Behavior(Scope.NODE_STATE),
     "GET /cluster/safety": Behavior(job="cluster status"),
     "GET /cluster/clocks": Behavior(Scope.NODE_STATE),
+    "GET /trust-store": Behavior(Scope.NODE_STATE),
     "POST /cluster/leave": Behavior(Scope.NODE),
     "POST /cluster/drain": Behavior(Scope.NODE, idempotent=True),
     "POST /cluster/undrain": Behavior(Scope.NODE, idempotent=True),

@@ -46,6 +46,7 @@ from hexhub.sites.operator import (
     sso,
     storage,
     tables,
+    trust_store,
     trusted_publishing,
     upstreams,
     webhooks,
@@ -91,6 +92,7 @@ SUBJECTS = (
     sso,
     storage,
     tables,
+    trust_store,
     upstreams,
 )
 

@@ -79,6 +79,7 @@ READ = (
     "GET /storage/status",
     "GET /tables",
     "GET /tasks",
+    "GET /trust-store",
     "GET /unattended",
     "GET /users",
     "GET /users/{name}/access",
