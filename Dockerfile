@@ -12,10 +12,11 @@ RUN python -m venv /opt/hexhub \
 FROM python:3.11-slim
 LABEL org.opencontainers.image.title="HexHub" \
       org.opencontainers.image.description="Private Hex package repository, HexDocs server and caching mirror"
-# git is needed only to mirror Git dependencies. Debian keeps only its current version.
+# Naming ca-certificates upgrades it: the base image can trust a root CA that Debian has removed.
+# git is needed only to mirror Git dependencies. Debian keeps only their current versions.
 # hadolint ignore=DL3008
 RUN apt-get update \
- && apt-get install --yes --no-install-recommends git \
+ && apt-get install --yes --no-install-recommends ca-certificates git \
  && rm -rf /var/lib/apt/lists/*
 RUN groupadd --gid 10001 hexhub \
  && useradd --uid 10001 --gid 10001 --home-dir /data --no-create-home --shell /usr/sbin/nologin hexhub \
