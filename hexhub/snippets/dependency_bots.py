@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
 
 from hexhub.schema import PUBLIC
 from hexhub.snippets.recipes import replaces_hexpm
-from hexhub.snippets.target import Target
+from hexhub.snippets.target import Repository, Target
 
 _READ_KEY = """\
 const key = process.env.HUB_KEY;
@@ -20,26 +19,18 @@ const organization = (name) => `<<"hexpm:${name}">> => #{
 """
 
 
-@dataclass(frozen=True, slots=True)
-class _Repository:
-    name: str
-    url: str
-    public_key: str
-
-
-def _hub_repositories(target: Target) -> list[_Repository]:
+def _hub_repositories(target: Target) -> list[Repository]:
     """The repositories that the hub signs. Mix derives `organization:` URLs from `hexpm`."""
     urls = {name: f"{target.url}/repos/{name}" for name in target.organizations}
     if replaces_hexpm(target):
         urls = {PUBLIC: f"{target.url}/repo"} | urls
-    return [_Repository(name, url, target.public_key) for name, url in urls.items()]
-
-
-def _all_repositories(target: Target) -> list[_Repository]:
-    return _hub_repositories(target) + [
-        _Repository(vendor.name, f"{target.url}/upstreams/{vendor.name}", vendor.public_key)
-        for vendor in target.vendors
+    return [
+        Repository(name, url, target.fingerprint, target.public_key) for name, url in urls.items()
     ]
+
+
+def _all_repositories(target: Target) -> list[Repository]:
+    return [*_hub_repositories(target), *target.mirrored_repositories]
 
 
 def _needs_key(target: Target) -> bool:

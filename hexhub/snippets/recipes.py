@@ -146,7 +146,10 @@ def _private_repositories(target: Target) -> Recipe:
 
 
 def _add_repositories(target: Target, key: str) -> list[str]:
-    vendors = [add_vendor(target, each.name, each.fingerprint, key) for each in target.vendors]
+    vendors = [
+        _add_repository(each.name, each.url, each.fingerprint, key)
+        for each in target.mirrored_repositories
+    ]
     return [*(add_organization(target, name, key) for name in target.organizations), *vendors]
 
 

@@ -11,7 +11,7 @@ KEY_PLACEHOLDER = "KEY"
 
 @dataclass(frozen=True, slots=True)
 class Vendor:
-    """A mirrored repository, which keeps its vendor's signature."""
+    """A mirrored repository: a vendor's, or a hex.pm organization."""
 
     name: str
     organization: str
@@ -20,6 +20,16 @@ class Vendor:
     public_key: str = "VENDOR_PUBLIC_KEY"
     is_organization: bool = False
     """Whether it is a hex.pm organization, which projects name with `organization:`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Repository:
+    """A repository's URL on the hub, and the key that signs the files there."""
+
+    name: str
+    url: str
+    fingerprint: str
+    public_key: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +65,18 @@ class Target:
     def hexpm_organizations(self) -> tuple[str, ...]:
         """The names that a dependency can have in `organization:`."""
         return (*self.organizations, *(each.name for each in self.vendors if each.is_organization))
+
+    @property
+    def mirrored_repositories(self) -> tuple[Repository, ...]:
+        """The client's entry for each of `vendors`."""
+        return tuple(map(self._locate_vendor, self.vendors))
+
+    def _locate_vendor(self, vendor: Vendor) -> Repository:
+        # The hub signs an organization again, so that clients do not pin hex.pm's RSA key.
+        path = "repo/repos" if vendor.is_organization else "upstreams"
+        signer = self if vendor.is_organization else vendor
+        url = f"{self.url}/{path}/{vendor.name}"
+        return Repository(vendor.name, url, signer.fingerprint, signer.public_key)
 
     @property
     def private(self) -> bool:

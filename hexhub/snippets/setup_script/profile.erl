@@ -119,7 +119,9 @@ hex_repositories(#{url := Url, key := Key, public_key := Pem, organizations := O
     maps:from_list(
         [{<<"hexpm">>, Entry(["/repo"], Pem)}] ++
         [{Name, Entry(["/repos/", Name], Pem)} || Name <- Organizations] ++
-        [{Name, Entry(["/upstreams/", Name], Own)} || #{name := Name, public_key := Own} <- Vendors] ++
+        [{Name, Entry(["/upstreams/", Name], Own)} || #{name := Name, public_key := Own, is_organization := false} <- Vendors] ++
+        %% The hub signs these again, so that the profile does not pin hex.pm's RSA key.
+        [{Name, Entry(["/repo/repos/", Name], Pem)} || Name <- Mirrored] ++
         [{<<"hexpm:", Name/binary>>, Token} || Name <- Organizations ++ Mirrored, Key /= nil]).
 
 repositories(HexConfig) ->

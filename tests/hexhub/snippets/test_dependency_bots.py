@@ -38,7 +38,7 @@ def test_renovate_rules_for_repositories_override_the_public_rule():
         (["my_acme_package"], f"{URL}/repos/acme"),
         (["my_beta_package"], f"{URL}/repos/beta"),
         (["my_oban_package"], f"{URL}/upstreams/oban"),
-        (["my_globex_package"], f"{URL}/upstreams/globex"),
+        (["my_globex_package"], f"{URL}/repo/repos/globex"),
     ]
 
 
@@ -102,7 +102,7 @@ def test_self_hosted_renovate_writes_a_hex_configuration(tmp_path):
         ("acme", "repos/acme", "HUB"),
         ("beta", "repos/beta", "HUB"),
         ("oban", "upstreams/oban", "OBAN"),
-        ("globex", "upstreams/globex", "HEXPM"),
+        ("globex", "repo/repos/globex", "HUB"),
     ):
         assert set(entries.pop(name).split(",")) == {
             f'url => <<"{URL}/{path}">>',
