@@ -54,3 +54,10 @@ def test_a_version_tag_runs_the_release_script_without_write_permissions():
     build, upload = workflow["jobs"]["build"]["steps"][-2:]
     assert build["run"] == './scripts/release.sh "$GITHUB_REF" dist'
     assert upload["with"]["path"] == "dist/"
+
+
+def test_the_upstream_check_runs_each_day():
+    workflow = yaml.safe_load(WORKFLOW.with_name("upstream.yml").read_text())
+    ((schedule,), (job,)) = workflow[True]["schedule"], workflow["jobs"].values()
+    assert schedule["cron"].endswith(" * * *")
+    assert job["steps"][-1]["run"] == "./scripts/check_upstream.sh"

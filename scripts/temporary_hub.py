@@ -1,0 +1,133 @@
+"""A standalone mirror in a temporary directory, for check_upstream.py."""
+
+from __future__ import annotations
+
+import http.client
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+START_TIMEOUT_S = 120
+POLL_S = 0.1
+INHERITED = (
+    *("PATH", "HEXHUB_UPSTREAM_VERIFY", "HEXHUB_UPSTREAM_CA_FILE", "SSL_CERT_FILE", "SSL_CERT_DIR"),
+    *("HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"),
+)
+"""Any other variable could select the data, storage or cluster of a real hub."""
+
+
+class StepFailed(Exception):
+    """A step failed or could not run. The message states why."""
+
+
+@dataclass(frozen=True)
+class TemporaryHub:
+    """A running node."""
+
+    port: int
+    log: Path
+
+    @property
+    def url(self) -> str:
+        """The base URL for clients."""
+        return f"http://127.0.0.1:{self.port}"
+
+    def download(self, path: str) -> bytes | None:
+        """Return a file, or None if the hub does not serve it."""
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
+        with closing(connection), suppress(OSError, http.client.HTTPException):
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.read() if response.status == 200 else None
+        return None
+
+    def read_log(self) -> list[dict[str, Any]]:
+        """Return the log's records, including those of all completed requests."""
+        # Request lines are buffered, so wait for a later one.
+        marker = f"/log-marker-{os.urandom(8).hex()}"
+        self.download(marker)
+        if not _wait(lambda: marker in self.log.read_text("utf-8"), 30):
+            raise StepFailed("the hub no longer logs requests")
+        lines = self.log.read_text("utf-8").split("\n")[:-1]
+        return [json.loads(each) for each in lines if each[:1] == "{" and "log-marker" not in each]
+
+
+def build_environment(folder: Path, settings: Mapping[str, str]) -> dict[str, str]:
+    """Return the node's variables, with two free ports."""
+    with reserve_port() as port, reserve_port() as cluster_port:
+        return {
+            **{name: os.environ[name] for name in INHERITED if os.environ.get(name)},
+            "HOME": str(folder),
+            "HEXHUB_CONFIG": str(folder / "hexhub.toml"),
+            "HEXHUB_DATA_DIR": str(folder / "data"),
+            "HEXHUB_URL": f"http://127.0.0.1:{port}",
+            "HEXHUB_PORT": str(port),
+            "HEXHUB_CLUSTER_PORT": str(cluster_port),
+            "HEXHUB_LOG_FORMAT": "json",
+            "HEXHUB_README_PICTURES": "false",
+            **settings,
+        }
+
+
+@contextmanager
+def start_hub(folder: Path, settings: Mapping[str, str]) -> Iterator[TemporaryHub]:
+    """Run a node in a new directory. Raises StepFailed."""
+    folder.mkdir()
+    (folder / "hexhub.toml").touch()  # replaces the checkout's own settings file
+    environment = build_environment(folder, settings)
+    hub = TemporaryHub(int(environment["HEXHUB_PORT"]), folder / "hexhub.log")
+    with start_process([sys.executable, "-m", "hexhub", "serve"], environment, hub.log) as node:
+        _wait(lambda: node.poll() is not None or hub.download("/health/ready"), START_TIMEOUT_S)
+        if node.poll() is not None or not hub.download("/health/ready"):
+            raise StepFailed(f"the hub did not start:\n{hub.log.read_text('utf-8')}")
+        yield hub
+
+
+@contextmanager
+def start_process(
+    command: Sequence[str], environment: Mapping[str, str], log: Path, cwd: Path | None = None
+) -> Iterator[subprocess.Popen[bytes]]:
+    """Run a command, and kill it and its children if it outlasts the block."""
+    with (
+        log.open("wb") as output,
+        subprocess.Popen(
+            command,
+            cwd=cwd,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        ) as process,
+    ):
+        try:
+            yield process
+        finally:
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+@contextmanager
+def reserve_port() -> Iterator[int]:
+    """Hold a loopback port, which accepts no connection."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield reserved.getsockname()[1]
+
+
+def _wait(condition: Callable[[], object], timeout_s: float) -> bool:
+    deadline = time.monotonic() + timeout_s
+    while not condition():
+        if time.monotonic() > deadline:
+            return False
+        time.sleep(POLL_S)
+    return True

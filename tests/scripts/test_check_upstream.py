@@ -1,0 +1,106 @@
+"""scripts/check_upstream.sh with real clients, against a mock upstream that serves their builds."""
+
+import hashlib
+import os
+import re
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from hexhub.formats.crypto import signing_key
+from scripts import check_upstream, temporary_hub
+from tests import programs
+from tests.end_to_end import hex_clients, rebar3
+from tests.end_to_end.clean import Builds, Machine
+from tests.support.node import ROOT
+from tests.support.packages import rebar3_project, tarball
+from tests.support.source_registry import KEY, PEM, Registry
+
+ENTRY, TARBALL = "/packages/telemetry", "/tarballs/telemetry-1.0.0.tar"
+
+
+@pytest.fixture
+def builds(monkeypatch):
+    """The current Hex and rebar3."""
+    rebar3.path_with("current")
+    with monkeypatch.context() as patch:
+        patch.setenv("PATH", str(Path(os.environ["CURRENT_REBAR3_HOME"], "escript")))
+        return Builds(hex_home=hex_clients.require("current").home).files
+
+
+def check(folder, builds, key=KEY, pem=PEM):
+    """Return the output and the four results. The user's own directories must stay empty."""
+    programs.require("curl")
+    upstream = Registry("hexpm", key=key)
+    upstream.add(tarball("telemetry", "1.0.0", rebar3_project("telemetry", "1.0.0")))
+    upstream.files |= builds
+    (folder / "upstream.pem").write_bytes(pem)
+    home = folder / "home"
+    own = dict.fromkeys(("MIX_HOME", "HEX_HOME", "HEXHUB_DATA_DIR", "TMPDIR"), str(home))
+    machine = Machine(home, folder, hex_clients.require("current").environment | own)
+    with upstream.build().serve() as url:
+        output = machine.try_run(
+            f"'{ROOT}/scripts/check_upstream.sh' --upstream {url} --public-key upstream.pem"
+        )
+    assert list(home.iterdir()) == []
+    assert "Traceback" not in output.text
+    print(output.text)
+    return output, re.findall(r"(?m)^(?:mix|rebar3) +(?:transparent|/repo) +(.*)", output.stdout)
+
+
+def test_both_clients_fetch_through_both_routes(tmp_path, builds):
+    output, results = check(tmp_path, builds)
+
+    assert results == [f"passed: the hub served {each}{TARBALL}" for each in ("", "/repo")] * 2
+    assert output.code == 0
+    assert re.search(r"\nElixir 1\..*\nHex 2\..*\nrebar 3\.", output.stdout)
+
+
+def test_an_invalid_signature_fails_every_fetch(tmp_path, builds):
+    output, results = check(tmp_path, builds, key=signing_key.generate())
+
+    assert (output.code, results) == (1, ["FAILED"] * 4)
+    assert re.search(r"(?m)^hub: .*signature", output.stdout)
+
+
+@pytest.mark.parametrize(
+    ("pem", "reason"),
+    [(PEM, "the clients were not installed"), (b"no key", "the hub did not start")],
+    ids=["builds", "hub"],
+)
+def test_a_fetch_that_cannot_run_does_not_pass(tmp_path, pem, reason):
+    output, results = check(tmp_path, {}, pem=pem)
+
+    assert (output.code, results) == (1, ["NOT RUN"] * 4)
+    assert reason in output.stderr
+
+
+def test_a_missing_program_is_named(monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(temporary_hub.StepFailed, match="elixir was not found"):
+        check_upstream.find_programs()
+
+
+@pytest.mark.parametrize(
+    ("statuses", "locked", "reason"),
+    [
+        ({ENTRY: 200}, b"served", "bypassed"),
+        ({ENTRY: 502, TARBALL: 200}, b"served", "bypassed"),
+        ({f"/repo{ENTRY}": 200, f"/repo{TARBALL}": 200}, b"served", "bypassed"),
+        ({ENTRY: 200, TARBALL: 200}, b"other", "checksum"),
+    ],
+)
+def test_files_from_elsewhere_do_not_pass(statuses, locked, reason):
+    hub = SimpleNamespace(download=lambda path: b"served")
+    records = [{"path": path, "status": status} for path, status in statuses.items()]
+    with pytest.raises(temporary_hub.StepFailed, match=reason):
+        check_upstream.verify_origin(hub, records, "", hashlib.sha256(locked).hexdigest())
+
+
+def test_the_hub_inherits_the_verification_setting_but_no_storage(monkeypatch, tmp_path):
+    monkeypatch.setenv("HEXHUB_UPSTREAM_VERIFY", "tls")
+    monkeypatch.setenv("HEXHUB_S3_BUCKET", "production")
+    environment = temporary_hub.build_environment(tmp_path, {})
+    assert environment["HEXHUB_UPSTREAM_VERIFY"] == "tls"
+    assert "HEXHUB_S3_BUCKET" not in environment
