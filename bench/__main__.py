@@ -30,6 +30,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Dependency installation", 600, "deps_get --rounds 3 --delays-ms 50 150"),
     ("Cached installs", 600, "cached_installs"),
     ("Mirror waiting time", 900, "installs"),
+    ("Freshness headers", 600, "freshness"),
     ("Uncached files", 600, "cold_miss --rounds 7"),
     ("Read throughput", 1200, "deployed --seconds 1 --rounds 5"),
     ("Publishing", 240, "publish --nodes 1 3 --seconds 4"),

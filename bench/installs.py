@@ -28,7 +28,7 @@ from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from bench import bare_proxy, mock_upstream, nodes, tables
-from bench.mock_upstream import VERSION, MockUpstream
+from bench.mock_upstream import FRESHNESS, VERSION, MockUpstream
 from bench.nodes import BenchNode
 from hexhub.formats.crypto import signing_key
 from hexhub.mirror.client.upstream import UpstreamSettings
@@ -55,8 +55,12 @@ async def install(
     connections: int,
     files: Mapping[str, bytes],
     headers: Mapping[str, str] | None = None,
+    freshness: dict[str, str] | None = None,
 ) -> bool:
-    """Fetch a project's dependencies as Hex does. Return whether every response was correct."""
+    """Fetch a project's dependencies as Hex does. Return whether every response was correct.
+
+    `freshness` receives the freshness headers by path.
+    """
     async with ClientSession(
         connector=TCPConnector(limit=connections),
         timeout=ClientTimeout(sock_read=HEX_TIMEOUT_S),
@@ -70,6 +74,8 @@ async def install(
                     body = await response.read()
             except (ClientError, TimeoutError):
                 return False
+            if freshness is not None and FRESHNESS in response.headers:
+                freshness[path] = response.headers[FRESHNESS]
             resigned = url.endswith("/repo") and path.startswith("/packages/")
             return response.status == 200 and (resigned or body == files[path])
 

@@ -6,6 +6,7 @@ import asyncio
 import hashlib
 import multiprocessing
 import random
+import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -27,6 +28,8 @@ REQUIREMENT = "~> 1.0"
 OLDER = tuple(f"0.{minor}.0" for minor in range(9))
 PUBLISHED = datetime(2024, 1, 1, tzinfo=UTC)
 TARBALL_SIZE = 20_000
+FRESHNESS = "x-hex-freshness"
+FRESHNESS_SIZE = 200
 
 
 @dataclass(frozen=True)
@@ -92,14 +95,27 @@ def build(
     return files
 
 
+def _freshness_header(path: str) -> str:
+    """Mirrors do not decode the header, so the mock spends no CPU time on a signature."""
+    return f"{time.monotonic()};{path};".ljust(FRESHNESS_SIZE, "A")
+
+
+def is_issued_since(header: str, path: str, since: float) -> bool:
+    """Whether the mock issued a freshness header for this path after a monotonic time."""
+    issued, _, rest = header.partition(";")
+    return rest.startswith(f"{path};") and float(issued) >= since
+
+
 @contextmanager
-def serving(files: Mapping[str, bytes], delay_s: float) -> Iterator[MockUpstream]:
-    """Serve the files on loopback, with ETags."""
+def serving(
+    files: Mapping[str, bytes], delay_s: float, *, freshness: bool = False
+) -> Iterator[MockUpstream]:
+    """Serve the files on loopback, with ETags, and optionally with freshness headers."""
     fork, port = multiprocessing.get_context("fork"), nodes.free_port()
     upstream = MockUpstream(
         f"http://127.0.0.1:{port}", fork.Value("d", delay_s), fork.Value("i", 0)
     )
-    process = fork.Process(target=_serve, args=(files, upstream, port), daemon=True)
+    process = fork.Process(target=_serve, args=(files, upstream, port, freshness), daemon=True)
     process.start()
     try:
         yield upstream
@@ -108,7 +124,7 @@ def serving(files: Mapping[str, bytes], delay_s: float) -> Iterator[MockUpstream
         process.join()
 
 
-def _serve(files: Mapping[str, bytes], upstream: MockUpstream, port: int) -> None:
+def _serve(files: Mapping[str, bytes], upstream: MockUpstream, port: int, freshness: bool) -> None:
     tags = {path: f'"{hashlib.sha256(body).hexdigest()[:32]}"' for path, body in files.items()}
 
     async def respond(request: web.Request) -> web.Response:
@@ -117,6 +133,8 @@ def _serve(files: Mapping[str, bytes], upstream: MockUpstream, port: int) -> Non
         if request.path not in files:
             return web.Response(status=404)
         headers = {"ETag": tags[request.path]}
+        if freshness and request.path.startswith(("/packages/", "/names", "/versions")):
+            headers[FRESHNESS] = _freshness_header(request.path)
         if request.headers.get("If-None-Match") == headers["ETag"]:
             return web.Response(status=304, headers=headers)
         return web.Response(body=files[request.path], headers=headers)
