@@ -121,6 +121,7 @@ ROUTES = {
     "GET /mirror/facts": Behavior(Scope.NODE_STATE),
     "POST /mirror/facts": Behavior(Scope.NODE_STATE, idempotent=True),
     "GET /mirror/evicted": Behavior(Scope.NODE_STATE),
+    "GET /mirror/trust": Behavior(Scope.NODE_STATE),
     "GET /mirror/rejected": Behavior(Scope.NODE_STATE),
     "POST /mirror/advisories": Behavior(idempotent=True),
     "POST /mirror/resolve": Behavior(idempotent=True),
