@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cluster import Node, NoLeader
+from hexhub.formats.repository.resource_path import KEY_LISTS
 from hexhub.http import stale_permissions
 from hexhub.node import app
 from tests.hexhub.browser import Browser
@@ -36,7 +37,10 @@ def test_no_page_about_accounts_and_rights_goes_by_old_ones() -> None:
     overview = {"/admin", "/admin/live"}
     assert {pattern for pattern, name in read.items() if name in GUARDED} == overview
     overview.add("/api/admin/cluster")
-    assert {pattern for pattern in read if "admin" in pattern or "keys" in pattern} == overview
+    key_lists = {
+        f"/{base}/{{repository}}/{path}" for base in ("repos", "upstreams") for path in KEY_LISTS
+    }
+    assert {each for each in read if "admin" in each or "keys" in each} == overview | key_lists
     fetched = [r.pattern for r in routes if r.allow.name == "who may fetch from the repository"]
     assert len(fetched) > 10
     assert set(fetched) <= set(read)

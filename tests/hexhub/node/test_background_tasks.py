@@ -19,7 +19,7 @@ NOT_CONFIGURED_HERE = {
     *("advisory_feed", "mirror_names", "mirror_quota", "mirror_survey", "upstream_probe"),
     *("rate_limit_sync", "storage_backfill", "replica_eviction", "replica_sweep", "replica_upload"),
     *("storage_migration", "storage_migration_fetch", "storage_sharing"),
-    *("mirror_poll", "mirror_refresh", "restored_hub", "backup_assignment"),
+    *("mirror_poll", "mirror_refresh", "mirror_signatures", "restored_hub", "backup_assignment"),
     *("docs_index", "metrics_history", "saved_lists", "tls_certificate"),
 }
 """These need an upstream or a cluster, or start with the listener."""

@@ -26,7 +26,15 @@ from tests.support import hex_upstream
 from tests.support.node import ROOT
 
 STATES = {"peer": "unjoined", "original": "copy", "successor": "superseded"}
-OUTGOING = {"email", "webhooks", "sso_rechecks", "mirror_poll", "mirror_refresh", "project_checks"}
+OUTGOING = {
+    "email",
+    "webhooks",
+    "sso_rechecks",
+    "mirror_poll",
+    "mirror_refresh",
+    "mirror_signatures",
+    "project_checks",
+}
 
 
 def settings_of(hub):
