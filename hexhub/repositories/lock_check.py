@@ -335,8 +335,8 @@ async def _from_status(
     is_contradicted = state is State.CONTRADICTED or (
         state is State.REMOVED and known.is_only_listed(locked.version)
     )
-    is_failing = mirror.releases.has_signature_failure(status)
-    is_incomplete = is_failing or is_unchecked or is_contradicted or state is State.UNDETERMINED
+    failure = mirror.releases.signature_failure(status)
+    is_incomplete = bool(failure) or is_unchecked or is_contradicted or state is State.UNDETERMINED
     return RegistryFacts(
         package,
         status.release if is_present else None,
@@ -345,7 +345,7 @@ async def _from_status(
         removed=state is State.REMOVED,
         withheld=state is State.WITHHELD,
         contradicted=is_contradicted,
-        signature_failure=str(mirror.trust.failure()) if is_failing else None,
+        signature_failure=failure,
         tls_only=known.entry is not None and is_tls_only(mirror.cached.entry(known.name)),
         flagged=flagged,
         verdict=ALLOWED if is_unchecked else found.verdict,

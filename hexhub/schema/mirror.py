@@ -45,8 +45,9 @@ class CachedFile(Record, kw_only=True):
     content, and `flags`, its own flags in the format of `RetainedFlags.entry`. Since
     `rejected_at`, the upstream has served only files that look older than this one. Since
     `contradicted_at`, it has listed the `contradicted` versions of this entry without serving them.
-    Since `signature_failed_at`, its files have had no valid signature. Unsigned files, and rows that
-    a release before 0.7.0 wrote, have no `admission`.
+    Since `signature_failed_at`, its files have had no valid signature. Since `failure_reported_at`,
+    an upstream hub has reported that failure of its own upstream. Unsigned files, and rows that a
+    release before 0.7.0 wrote, have no `admission`.
     """
 
     path: str
@@ -65,6 +66,7 @@ class CachedFile(Record, kw_only=True):
     contradicted_at: datetime | None = None
     admission: FileAdmission | None = None
     signature_failed_at: datetime | None = None
+    failure_reported_at: datetime | None = None
 
 
 @schema.table("kept_uses", key=("path",))

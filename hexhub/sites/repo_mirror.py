@@ -18,7 +18,7 @@ from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.mirror.cache.file_cache import CacheResult, headers_path
-from hexhub.mirror.client.response_info import HUB_HEADER
+from hexhub.mirror.client.response_info import FAILURE_HEADER, HUB_HEADER
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.registry.list_poller import CURRENT_FOR
 from hexhub.mirror.toolchains import builds
@@ -35,7 +35,7 @@ SHORT_TTL_S = 1.0
 """Lifetime of a cached response that is stale, or depends on many files, as lists do."""
 
 
-def cache_headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
+def cache_headers(mirror: Mirror, copy: CacheResult, scope: str, age: str) -> dict[str, str]:
     """Return the cache status and freshness headers of a mirrored file."""
     stale = copy.state == "stale"
     fields = {
@@ -48,6 +48,9 @@ def cache_headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
         fields["Warning"] = (
             '111 - "Revalidation Failed"' if copy.failed else '110 - "Response is Stale"'
         )
+    may_fail = stale or copy.row.signature_failed_at or copy.row.failure_reported_at
+    if may_fail and mirror.signature_failures.prevents_check(copy.row.path):
+        fields[FAILURE_HEADER] = "1"
     return fields
 
 
@@ -77,7 +80,7 @@ async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> Str
     fields = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
     if found.copy is not None:
         _record_response(call, mirror, found.copy, stamp)
-        fields = cache_headers(found.copy, scope, FOR_A_MINUTE)
+        fields = cache_headers(mirror, found.copy, scope, FOR_A_MINUTE)
     return serve_signed(call, found.signed, fields)
 
 
@@ -154,7 +157,7 @@ async def _serve(
     async def respond(copy: CacheResult) -> StreamResponse:
         if stamp is not None:
             _record_response(call, mirror, copy, stamp)
-        return await _serve_blob(call, copy, scope, age)
+        return await _serve_blob(call, mirror, copy, scope, age)
 
     return (await mirror.mirrored.read(find, respond))[1]
 
@@ -201,14 +204,16 @@ def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp
     )
 
 
-async def _serve_blob(call: Call, copy: CacheResult, scope: str, age: str) -> StreamResponse:
+async def _serve_blob(
+    call: Call, mirror: Mirror, copy: CacheResult, scope: str, age: str
+) -> StreamResponse:
     hub = call.hub
     response = await blobs.serve(
         call.request,
         hub.storage,
         hub.files.small_blobs,
         copy.row.checksum,
-        cache_headers(copy, scope, age),
+        cache_headers(mirror, copy, scope, age),
     )
     response.headers.extend(copy.headers)
     return response

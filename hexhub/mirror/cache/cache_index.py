@@ -108,7 +108,7 @@ class CacheIndex:
         try:
             async for rows in self.batches(pause_s=table_scans.PAUSE_S):
                 self.removed.update(row.path for row in rows if row.removed_at is not None)
-                self.failing.update(row.path for row in rows if row.signature_failed_at)
+                self.failing.update(row.path for row in rows if _is_failing(row))
         except BaseException:
             self._surveyed = False
             raise
@@ -131,7 +131,7 @@ class CacheIndex:
                 row = view.get(CachedFile, self.key(path))
                 marked = row is not None and row.removed_at is not None
                 (self.removed.add if marked else self.removed.discard)(path)
-                is_failing = row is not None and row.signature_failed_at is not None
+                is_failing = row is not None and _is_failing(row)
                 (self.failing.add if is_failing else self.failing.discard)(path)
 
     def get(self, path: str) -> CachedFile | None:
@@ -387,3 +387,7 @@ class CacheIndex:
             self._flushing.cancel()
             await asyncio.gather(self._flushing, return_exceptions=True)
         await self._write_pending()
+
+
+def _is_failing(row: CachedFile) -> bool:
+    return bool(row.signature_failed_at or row.failure_reported_at)

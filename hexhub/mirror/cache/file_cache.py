@@ -175,7 +175,7 @@ class FileCache:
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
         self.rejections = Rejections(copies, trust, clock.now)
-        self.signature_failures = SignatureFailures(copies, self.validated_at, clock.now)
+        self.signature_failures = SignatureFailures(copies, trust, self.validated_at, clock.now)
         self.writer = ObjectWriter(storage, upstream.spool, clock.timings)
         self.coordinator: FetchCoordinator | None = None
         """Deduplicates fetches across cluster members."""
@@ -486,6 +486,9 @@ class FileCache:
         self.on_peer_file(vouched)
         own = self._copies.get(path)
         if own is not None and own.checksum == vouched.row.checksum:
+            if vouched.checked_at > self.checked_at(own):  # its row may not be replicated yet
+                is_reported = vouched.row.failure_reported_at is not None
+                own = self.signature_failures.follow_report(own, is_reported=is_reported)
             checked_at = max(vouched.checked_at, self.checked_at(own))
             return ValidatedFile(own, checked_at, headers=vouched.headers)
         if own is not None and own.fetched_at > vouched.row.fetched_at:
@@ -554,6 +557,8 @@ class FileCache:
         def received(info: ResponseInfo, row: CachedFile) -> CachedFile:
             if kind.has_headers and not served:
                 self.record_headers(row, ReceivedHeaders(row.checksum, self.now(), info.headers))
+            if kind.is_signed:
+                return self.signature_failures.follow_report(row, is_reported=info.reports_failure)
             return row
 
         def serve_early(info: ResponseInfo, row: CachedFile) -> None:
@@ -668,6 +673,7 @@ class FileCache:
             fetched_at=at,
             retained=verified.retained if verified else None,
             admission=verified.admission if verified else None,
+            failure_reported_at=at if fetched.info.reports_failure else None,
         )
 
     async def _store_and_index(

@@ -2,6 +2,8 @@
 
 Unlike an outage, this does not end by itself, and the cached copy hides every later advisory. The
 row of a cached file records the failure, so that it applies on all members and after a restart.
+
+An upstream hub still serves valid files during its own failure, and reports it in a header.
 """
 
 from __future__ import annotations
@@ -15,10 +17,12 @@ from cachetools import LRUCache
 
 from hexhub.errors import SignatureFailure
 from hexhub.mirror.cache.cache_index import CacheIndex
+from hexhub.mirror.signatures.trust import Trust
 from hexhub.schema import CachedFile
 
 TOLERATED_FOR = timedelta(minutes=5)
 REMEMBERED_MAX = 10_000
+CHECK_UPSTREAM_HUB = "run hexhub doctor on the upstream hub, which reports this failure"
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,10 +35,12 @@ class SignatureFailures:
     def __init__(
         self,
         index: CacheIndex,
+        trust: Trust,
         validated_at: Callable[[CachedFile], datetime],
         now: Callable[[], datetime],
     ) -> None:
         self._index = index
+        self._trust = trust
         self._validated_at = validated_at
         self._now = now
         self._seen: LRUCache[str, _Failure] = LRUCache(REMEMBERED_MAX)
@@ -42,7 +48,7 @@ class SignatureFailures:
 
     def add(self, path: str, error: SignatureFailure) -> None:
         """Record a rejected download. Only the first of a series is replicated."""
-        since = self.since(path) or self._now()
+        since = self._own_since(path) or self._now()
         self._seen[path] = _Failure(since, error.hides_changes)
         if (row := self._index.get(path)) is not None and row.signature_failed_at != since:
             self._index.put(msgspec.structs.replace(row, signature_failed_at=since))
@@ -58,12 +64,39 @@ class SignatureFailures:
             self._index.put(msgspec.structs.replace(row, signature_failed_at=None))
         self.discard(path)
 
+    def follow_report(self, row: CachedFile, *, is_reported: bool) -> CachedFile:
+        """Record whether an upstream hub reports a failure for a valid file, and return its row."""
+        if is_reported == (row.failure_reported_at is not None):
+            return row
+        current = self._index.get(row.path)
+        if current is None or current.checksum != row.checksum:
+            return row
+        at = self._now() if is_reported else None
+        self._index.put(row := msgspec.structs.replace(current, failure_reported_at=at))
+        return row
+
     def discard(self, path: str) -> None:
         """Forget the failure of a file that is not cached."""
         self._seen.pop(path, None)
 
     def since(self, path: str) -> datetime | None:
         """Return when a file's failure began; None if it has none."""
+        if (reported_at := self._reported_at(path)) is not None:
+            return reported_at - TOLERATED_FOR  # a hub reports a failure only after that time
+        return self._own_since(path)
+
+    def next_step(self, path: str) -> str:
+        """Return the advice for a file's failure."""
+        return self._trust.next_step if self._own_since(path) else CHECK_UPSTREAM_HUB
+
+    def error(self, path: str) -> SignatureFailure:
+        """Return the cause and the next step of a file's failure."""
+        return self._trust.failure(self.next_step(path))
+
+    def _reported_at(self, path: str) -> datetime | None:
+        return row.failure_reported_at if (row := self._index.get(path)) else None
+
+    def _own_since(self, path: str) -> datetime | None:
         if (row := self._index.get(path)) is None:
             return seen.since if (seen := self._seen.get(path)) else None
         at = row.signature_failed_at
@@ -79,7 +112,9 @@ class SignatureFailures:
 
         The time counts from the last valid response, because an idle hub notices a failure late.
         """
-        if (since := self.since(path)) is None:
+        if self._reported_at(path) is not None:
+            return True
+        if (since := self._own_since(path)) is None:
             return False
         row = self._index.get(path)
         return self._now() - (self._validated_at(row) if row else since) >= TOLERATED_FOR

@@ -13,6 +13,8 @@ Headers: TypeAlias = tuple[tuple[str, str], ...]
 
 HUB_HEADER = "X-HexHub-Registry"
 """Marks the registry resources that a hub has signed itself, since 0.6.0."""
+FAILURE_HEADER = "X-HexHub-Signature-Failure"
+"""Marks a file that a hub can no longer update, so that the checks of its branches stop passing."""
 HEADERS_MAX = 8
 HEADER_BYTES_MAX = 3072
 """By default, nginx accepts 4 KiB for all headers of a response."""
@@ -25,13 +27,16 @@ class ResponseInfo:
     headers: Headers = ()
     over_tls: bool = False
     """Whether HTTPS authenticated the upstream as the sender. Never true for a hub's own file."""
+    reports_failure: bool = False
 
 
 def describe(url: URL, redirects: Iterable[URL], headers: Mapping[str, str]) -> ResponseInfo:
     """Describe the final response to a request for `url`."""
     origin = ("https", url.host, url.port)
     is_direct = all((each.scheme, each.host, each.port) == origin for each in (url, *redirects))
-    return ResponseInfo(_select_headers(headers), is_direct and HUB_HEADER not in headers)
+    return ResponseInfo(
+        _select_headers(headers), is_direct and HUB_HEADER not in headers, FAILURE_HEADER in headers
+    )
 
 
 def _select_headers(headers: Mapping[str, str]) -> Headers:

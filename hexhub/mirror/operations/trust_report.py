@@ -59,7 +59,7 @@ def _check_failures(mirror: Mirror, failures: dict[str, datetime]) -> Iterator[T
         "bad" if mirror.now() - since >= TOLERATED_FOR else "note",
         f"files of {mirror.upstream.name} have had a bad signature since {since:%Y-%m-%d %H:%M} UTC "
         f"({', '.join(paths[:PATHS_SHOWN])}{more}), so new releases and advisories do not arrive",
-        mirror.trust.next_step,
+        mirror.signature_failures.next_step(paths[0]),
     )
 
 

@@ -187,14 +187,15 @@ class ReleaseStatuses:
                 return ReleaseStatus(State.ABSENT, found.known, absent_at)
         return replace(found, stale=stale)
 
-    def has_signature_failure(self, status: ReleaseStatus) -> bool:
-        """Whether a signature failure prevents a check of a release that was looked up."""
+    def signature_failure(self, status: ReleaseStatus) -> str | None:
+        """Describe the signature failure that prevents the check of a release, if there is one."""
         failures, name = self._cache.signature_failures, status.known.name
         is_unknown = status.state is State.UNDETERMINED
         paths = [f"packages/{name}"] if PACKAGE_NAME.fullmatch(name) else []
         if self._upstream.name == PUBLIC or status.stale or is_unknown:
             paths += ["names", "versions"]  # a vendor's current entry is checked without them
-        return any(map(failures.since if is_unknown else failures.prevents_check, paths))
+        applies = failures.since if is_unknown else failures.prevents_check
+        return next((str(failures.error(path)) for path in paths if applies(path)), None)
 
     def clear_failure(self) -> None:
         """Let the next lookup request the lists again."""

@@ -129,8 +129,9 @@ class TarballDownloads:
             entry, known = await self._releases.package(name, newer_than=since)
         # A cached tarball is served even after its removal, since lock files refer to it.
         if version not in known.releases and not self._index.get(_path(name, version)):
-            if self._cache.signature_failures.since(entry.row.path) is not None:
-                raise self._cache.trust.failure()  # the rejected entry may list the release
+            failures = self._cache.signature_failures
+            if failures.since(entry.row.path) is not None:
+                raise failures.error(entry.row.path)  # the rejected entry may list the release
             raise NotFound
         return ResolvedRelease(known, version, entry)
 

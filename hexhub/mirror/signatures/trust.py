@@ -97,11 +97,11 @@ class Trust:
             return f"the cached {row.path} has no valid signature, so it requires {TLS_SETTING}"
         return f"the signature for the cached {row.path} was verified with another public key"
 
-    def failure(self) -> SignatureFailure:
+    def failure(self, next_step: str = "") -> SignatureFailure:
         """Return the error for a file with a bad signature."""
         return SignatureFailure(
             "the upstream's registry has a bad signature. "
-            f"Next step for the hub's administrator: {self.next_step}"
+            f"Next step for the hub's administrator: {next_step or self.next_step}"
         )
 
     @property

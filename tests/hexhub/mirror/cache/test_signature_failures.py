@@ -93,6 +93,21 @@ async def test_a_repeated_failure_writes_nothing_and_the_setting_ends_it_immedia
     assert await check(node) == {"advisory"}
 
 
+async def test_a_branch_reports_the_failure_of_its_central_hub(world, node):
+    early = await world.start_branch(node, "early")
+    assert await check(early) == {"passed"}
+    await world.advance(minutes=6)
+    branches = (early, await world.start_branch(node, "late"))
+    for branch in branches:
+        assert (await check(branch), await statuses(branch, TARBALL)) == ({"incomplete"}, [200])
+        await settle(branch)
+        doctor = await branch("doctor")
+        assert (doctor.code, "doctor on the upstream hub" in doctor.out) == (1, True)
+    reload_tls(node, True)
+    await world.advance(minutes=1)
+    assert [await check(branch) for branch in branches] == [{"passed"}] * 2
+
+
 async def test_doctor_the_metric_and_the_overview_report_a_lasting_failure(world, node):
     await node.hub.user("root", admin=True, password="a long password")
     browser = Browser(node.hub)
