@@ -133,7 +133,7 @@ def error_text(call: Call, error: Exception) -> Response:
     """An error as plain text, for repository paths and everything outside the API."""
     status, message = status_of(error)
     if isinstance(error, errors.SignatureFailure):
-        call.message = quoted_message(str(error))  # Hex does not print a repository's error body
+        call.message = quoted_message(str(error))  # for a client that omits the body
     text = f"{_with_client_message(call, message)}\n"
     return Response(status=status, text=text, headers=error_headers(call, error))
 

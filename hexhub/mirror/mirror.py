@@ -92,7 +92,7 @@ class Mirror:
         self.mirrored = FileCache(upstream, self.copies, storage, small, clock, trust, folder)
         self.signature_failures = self.mirrored.signature_failures
         self.signature_retries = SignatureRetries(self.mirrored, self.cache_policy)
-        self._relay = HeaderRelay(upstream, self.mirrored)
+        self._relay = HeaderRelay(upstream, self.copies, self.mirrored)
         self.facts = FactStore(self.copies, clock)
         self.detection = HubDetection(
             upstream,
@@ -147,7 +147,7 @@ class Mirror:
     async def relayed(self, path: str) -> CacheResult:
         """Return a registry file or a key list as the upstream sent it, with its headers."""
         if path in resource_path.KEY_LISTS:
-            return await self._relay.get(path, key_lists.POLICY)
+            return await key_lists.get(self._relay, self.copies, path)
         if path.startswith("packages/"):
             return await self.releases.signed_file(path.removeprefix("packages/"))
 

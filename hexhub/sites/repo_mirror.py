@@ -56,7 +56,7 @@ def cache_headers(mirror: Mirror, copy: CacheResult, scope: str, age: str) -> di
 
 async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """`names`, `versions` or `packages/NAME` as the upstream signed it."""
-    stamp = _stamp(call, mirror, _name(path), path, headers_path(path))
+    stamp = _stamp(call, mirror, _name(path), path, headers_path(path), resource_path.SIGNING_KEYS)
     return await _serve(call, mirror, lambda: mirror.relayed(path), scope, FOR_A_MINUTE, stamp)
 
 

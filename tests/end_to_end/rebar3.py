@@ -101,11 +101,11 @@ class Rebar3Project:
             text=True,
         )
 
-    def run(self, *arguments: str) -> Output:
+    def run(self, *arguments: str, **environment: str) -> Output:
         return run(
             ["rebar3", *arguments],
             cwd=self.directory,
-            environment=self._environment,
+            environment=self._environment | environment,
         )
 
     @property

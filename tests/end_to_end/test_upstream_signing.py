@@ -258,10 +258,10 @@ class Builds:
         mix.run(project, "hex.repo", "set", "hexpm", "--url", self._url, "--public-key", str(key))
         return mix.try_run(project, "deps.get"), (project / "deps" / name / "mix.exs").exists()
 
-    def rebar3(self, name):
+    def rebar3(self, name, **environment):
         repository = Repository("hexpm", self._url, self._public_key)
         project = Rebar3Project(next(self._folders), f'[{{{name}, "1.0.0"}}]', [repository])
-        return project.run("get-deps"), name in project.fetched()
+        return project.run("get-deps", **environment), name in project.fetched()
 
     def install(self, with_mix, with_rebar3):
         for output, is_installed in (self.mix(with_mix), self.rebar3(with_rebar3)):
@@ -279,6 +279,8 @@ def test_after_the_cutoff_uncached_packages_need_the_setting(hub, tmp_path):
     assert (output.code, is_installed, SETTING in output.text) == (1, False, True), output.text
     output, is_installed = builds.rebar3("lib3")  # it prints neither the body nor the message
     assert (output.code, is_installed, "lib3" in output.text) == (1, False, True), output.text
+    output, _ = builds.rebar3("lib3", DEBUG="1")
+    assert SETTING in output.text, output.text
 
     hub.advance(timedelta(hours=1))  # every cached entry needs a revalidation
     builds.install("lib0", "lib1")

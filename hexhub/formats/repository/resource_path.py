@@ -17,7 +17,8 @@ NAME_MAX = 255  # characters
 PATH_MAX = 1024
 ADVISORIES_FILE = "hexhub-advisories.json"
 """The OSV records beside an exported static registry. Clients do not request this file."""
-KEY_LISTS = ("keys/intermediate", "keys/signing")
+SIGNING_KEYS = "keys/signing"
+KEY_LISTS = ("keys/intermediate", SIGNING_KEYS)
 """The chain from hex.pm's root keys to its signing keys. Organizations share those at the root."""
 
 # Some old public packages have uppercase names. Publishing is stricter.

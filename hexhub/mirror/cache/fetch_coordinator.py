@@ -15,7 +15,7 @@ import math
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
-from datetime import datetime
+from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
@@ -40,6 +40,7 @@ ACTIVE_S = peer_channel.ACTIVE_S
 """A member that replied within this time is only busy, and repeated requests would add load."""
 OLD_MEMBER_S = 60.0
 """How long a member is assumed not to support channels, which an upgrade changes."""
+ANY_AGE = datetime.fromtimestamp(0, UTC)
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
 """Prefixes of coordinated paths. Each member fetches other paths directly."""
 
@@ -121,6 +122,20 @@ class FetchCoordinator:
         wants_body = is_voter and newer_than is None
         carried = tracing.context_headers()
         request = FetchRequest(path, newer_than, carried, wants_body, wants_body and stores_body)
+        return await self._request(member, request)
+
+    async def cached_copy(self, member: str, path: str) -> ValidatedFile | None:
+        """Return a member's copy of a file, which it does not revalidate."""
+        with suppress(NotFound):
+            return await self._request(member, FetchRequest(path, ANY_AGE))
+        return None
+
+    def other_voters(self, path: str) -> list[str]:
+        """Return the other members that can be responsible for a path."""
+        voters = (each for each in self._candidates(path) if each.reachable and not each.replica)
+        return [each.name for each in voters if each.name != self._me]
+
+    async def _request(self, member: str, request: FetchRequest) -> ValidatedFile | None:
         try:
             async with asyncio.timeout(self._clock.timings.peer_fetch_s):
                 answer = _answer.decode(await self._send(member, _encode(request)))

@@ -641,7 +641,7 @@ class FileCache:
         if new is None or new.checksum != row.checksum:
             return
         old, now = self.headers.get(row), self.now()
-        if old is not None and (new.at < old.at <= now or not (old.fields or new.fields)):
+        if old is not None and new.at < old.at <= now:
             return
         self.headers.put(row.path, msgspec.structs.replace(new, at=min(new.at, now)))
         if new.fields != (old.fields if old else ()):

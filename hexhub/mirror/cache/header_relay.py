@@ -9,9 +9,10 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 
-from hexhub.errors import NotFound
+from hexhub.formats.repository.resource_path import KEY_LISTS, SIGNING_KEYS
+from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.client.upstream import Upstream
@@ -21,11 +22,11 @@ RENEW_AFTER = timedelta(minutes=2)
 PEER_MAX_AGE = RENEW_AFTER - timedelta(seconds=10)
 """Another member's headers must not be due again when they arrive."""
 PEER_WAIT_S = 1.0
-ANY_AGE = datetime.fromtimestamp(0, UTC)
 
 
 class HeaderRelay:
-    def __init__(self, upstream: Upstream, cache: FileCache) -> None:
+    def __init__(self, upstream: Upstream, index: CacheIndex, cache: FileCache) -> None:
+        self._index = index
         self._upstream = upstream
         self._cache = cache
 
@@ -36,7 +37,7 @@ class HeaderRelay:
         cache = self._cache
         copy = await cache.find(path, kind, patient=not kind.stale, listed=listed)
         if copy.state == "hit" and cache.headers.get(copy.row) is None:
-            await self._copy_from_peer(copy.row)
+            await self._copy_from_peers(copy.row, only_responsible=True)
         if self._is_due(copy.row):
             copy = await self._renew(copy, kind)
         cache.count_response(copy, kind)
@@ -50,24 +51,43 @@ class HeaderRelay:
         received = self._cache.headers.get(row)
         if received is None:  # another member or an earlier release cached the file
             return self._cache.headers.are_expected(row) or not self._upstream.is_slow("repo")
-        age = self._cache.now() - received.at
+        now = self._cache.now()
+        age = now - received.at
+        if row.path not in KEY_LISTS and age > self._age_of_keys(now):
+            return True  # clients may now require a header, or reject the key that signed it
         return bool(received.fields) and not timedelta() <= age < RENEW_AFTER
+
+    def _age_of_keys(self, now: datetime) -> timedelta:
+        """Return the time since the list of signing keys appeared or changed."""
+        keys = self._index.get(SIGNING_KEYS)
+        return now - keys.fetched_at if keys and keys.fetched_at <= now else timedelta.max
 
     async def _renew(self, copy: CacheResult, kind: CachePolicy) -> CacheResult:
         cache, path = self._cache, copy.row.path
         if copy.state == "hit" or cache.is_fetching(path):
-            copy = await cache.revalidate(copy.row, kind, path, peer_max_age=PEER_MAX_AGE)
+            max_age = min(PEER_MAX_AGE, self._age_of_keys(cache.now()))
+            copy = await cache.revalidate(copy.row, kind, path, peer_max_age=max_age)
         if copy.state != "stale" and self._is_due(copy.row):
             # The responsible member runs an earlier release, or lacks the headers too.
             copy = await cache.revalidate(copy.row, kind, path, peer_max_age=None)
         if copy.state == "stale":
-            await self._copy_from_peer(copy.row)
+            await self._copy_from_peers(copy.row, only_responsible=False)
         return copy
 
-    async def _copy_from_peer(self, row: CachedFile) -> None:
-        """Get the responsible member's last headers, without an upstream request."""
-        if (coordinator := self._cache.coordinator) is not None:
-            with suppress(NotFound, TimeoutError):
-                async with asyncio.timeout(PEER_WAIT_S):
-                    vouched = await coordinator.fetch(row.path, ANY_AGE)
-                self._cache.record_headers(row, vouched.headers if vouched else None)
+    async def _copy_from_peers(self, row: CachedFile, *, only_responsible: bool) -> None:
+        """Get other members' last headers, without an upstream request."""
+        if (coordinator := self._cache.coordinator) is None:
+            return
+
+        async def copy_from(member: str) -> None:
+            vouched = await coordinator.cached_copy(member, row.path)
+            self._cache.record_headers(row, vouched.headers if vouched else None)
+
+        members = (
+            [coordinator.peer_for(row.path)]
+            if only_responsible
+            else coordinator.other_voters(row.path)
+        )
+        with suppress(TimeoutError):
+            async with asyncio.timeout(PEER_WAIT_S):
+                await asyncio.gather(*map(copy_from, filter(None, members)))

@@ -79,6 +79,18 @@ async def test_the_last_header_stays_with_its_file_across_a_restart(world, phase
             )
 
 
+async def test_new_signing_keys_renew_the_cached_files_immediately(world):
+    node = await world.start("hub", face="hot")
+    for phase in (Phase.RSA_ONLY, Phase.BOTH, Phase.ROTATED):
+        world.upstream.enter(phase)
+        await world.advance(seconds=6)
+        await get(node, SIGNING)
+        for _ in range(3):
+            assert (await get(node, PINE)).body == world.upstream.files[PINE]
+            await settle(node)
+    assert world.upstream.requests[PINE] == 3
+
+
 async def test_an_imported_file_receives_a_header_on_its_first_request(world):
     source, target = await world.start("source"), await world.start("target")
     await get(source, PINE)
@@ -178,3 +190,6 @@ async def test_members_share_each_header_even_during_an_outage(world):
     world.upstream.enter(Phase.OUTAGE)
     await world.advance(minutes=3)
     assert [await header(node) for node in nodes] == [issued[2]] * 3
+    for node in nodes:  # even the responsible member recovers it, as after a crash
+        node.hub.hub.mirror.mirrored.headers.discard(PINE)
+        assert await header(node) == issued[2]
