@@ -7,9 +7,10 @@ from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode, run
 from tests.upgrade import releases
 
-# The commands come from that release's own tree and examples.
+# The commands come from that release's own tree and examples. Their absolute paths move below the
+# folder in the first argument.
 RUN_COMMANDS = """
-import json, shlex
+import json, shlex, sys
 import click
 from click.testing import CliRunner
 from hexhub.cli import hexhub
@@ -27,7 +28,7 @@ def paths(group):
 
 every = list(paths(hexhub))
 changes = [
-    shlex.split(line)[1:]
+    [sys.argv[1] + word if word.startswith("/") else word for word in shlex.split(line)[1:]]
     for path in every
     if path[0] in CHANGING and path[-1] not in ("delete", "scan")
     for line in examples_for(" ".join(path))
@@ -39,7 +40,7 @@ for words in changes + reads:
         result = CliRunner().invoke(hexhub, words, catch_exceptions=False)
     except Failed as error:
         result = error
-    codes[" ".join(words)] = result.exit_code
+    codes[" ".join(words).replace(sys.argv[1], "")] = result.exit_code
 print(json.dumps(codes))
 """
 
@@ -56,7 +57,9 @@ def exit_codes(folder, node_code, cli_code):
             assert node.publish(package("core", version), key, "acme").status == 201
         if node_code == ROOT:  # a permission that the CLI of 0.5.0 does not know
             node.command("key", "create", "new", "--org", "acme", "--preset", "publish-only")
-        done = run([sys.executable, "-c", RUN_COMMANDS], cwd=cli_code, environment=node.environment)
+        (folder / "srv").mkdir()
+        command = [sys.executable, "-c", RUN_COMMANDS, str(folder)]
+        done = run(command, cwd=cli_code, environment=node.environment)
         assert done.code == 0, done.text
         return json.loads(done.stdout.splitlines()[-1])
     finally:
@@ -68,5 +71,8 @@ def test_the_exit_codes_are_those_of_its_own_node(tmp_path, release):
     previous = releases.check_out(release)
     expected = exit_codes(tmp_path / "old", previous, previous)
     assert expected["export --json"] == 0
+    if not releases.is_before(release, releases.V0_6_0):
+        assert expected["package export /srv/hex"] == 0
+        assert (tmp_path / "old/srv/hex").is_dir()
     assert list(expected.values()).count(0) > 60
     assert exit_codes(tmp_path / "new", ROOT, previous) == expected
