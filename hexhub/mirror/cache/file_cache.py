@@ -109,6 +109,8 @@ class CachePolicy:
     """Whether small files are served from memory while they are being stored."""
     is_list: bool = False
     """Whether this is a signed list. Packages depend on it, so its revalidation is urgent."""
+    is_urgent: bool = False
+    """Whether a revalidation may use the connections that are reserved for uncached files."""
     is_signed: bool = False
     """Whether the hub verifies the file's own signature."""
     has_headers: bool = False
@@ -588,7 +590,7 @@ class FileCache:
             take,
             size_max=kind.size_max,
             accept=kind.accept,
-            urgent=old is None or lost or kind.is_list,
+            urgent=old is None or lost or kind.is_list or kind.is_urgent,
         )
         try:
             # A proxy may omit the headers from a 304, so an insufficient one is requested in full.

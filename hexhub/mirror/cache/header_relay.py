@@ -34,7 +34,9 @@ class HeaderRelay:
         self, path: str, kind: CachePolicy, listed: ValidatedFile | None = None
     ) -> CacheResult:
         """Like `FileCache.get`, with the latest headers. In an outage, they may have expired."""
-        cache = self._cache
+        cache, row = self._cache, self._index.get(path)
+        if row and cache.headers.are_expected(row) and self._is_due(row):
+            kind = replace(kind, is_urgent=True)  # a client may reject the cached copy
         copy = await cache.find(path, kind, patient=not kind.stale, listed=listed)
         if copy.state == "hit" and cache.headers.get(copy.row) is None:
             await self._copy_from_peers(copy.row, only_responsible=True)
