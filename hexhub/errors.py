@@ -148,6 +148,21 @@ class SignatureFailure(BadUpstreamResponse):
     hides_changes = False
     """Whether its content differs from that of the cached file."""
 
+    def __init__(self, next_step: str) -> None:
+        super().__init__(
+            "the upstream's registry has a bad signature. "
+            f"Next step for the hub's administrator: {next_step}"
+        )
+
+
+class ReportedSignatureFailure(SignatureFailure):
+    """An upstream hub reports a signature failure of its own upstream (502)."""
+
+    NEXT_STEP = "run hexhub doctor on the upstream hub, which reports this failure"
+
+    def __init__(self) -> None:
+        super().__init__(self.NEXT_STEP)
+
 
 class RefusedByRule(Forbidden):
     """A release that a rule blocks (403); the text names the rule."""

@@ -29,6 +29,7 @@ from hexhub.derived import time_slices
 from hexhub.http import client_workarounds, negotiation, not_found_messages
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
+from hexhub.mirror.client.response_info import FAILURE_HEADER
 
 VARY = "accept, accept-encoding"
 NO_STORE = "max-age=0, private, must-revalidate"
@@ -97,6 +98,8 @@ def error_headers(call: Call, error: Exception) -> dict[str, str]:
     headers = {"Cache-Control": NO_STORE}
     if isinstance(error, errors.Unauthenticated):
         headers["WWW-Authenticate"] = error.challenge
+    if isinstance(error, errors.SignatureFailure):
+        headers[FAILURE_HEADER] = "1"
     if isinstance(error, errors.Unreachable):
         headers |= client_workarounds.retry_after_header(call.user_agent, error.retry_after_s)
     elif isinstance(error, errors.Unavailable | ClusterError) and not isinstance(

@@ -131,6 +131,16 @@ class NamedUpstreams:
         named = [each.mirror for each in self]
         return named if self._public is None else [self._public, *named]
 
+    def uncheckable_files(self) -> set[str]:
+        """Return the row keys of the files whose signature failures make checks incomplete."""
+        keys: set[str] = set()
+        for mirror in self.mirrors():
+            failures = mirror.signature_failures
+            # After the end of a signature, the list stands for thousands of entries.
+            paths = ["names"] if failures.prevents_check("names") else failures.current()
+            keys.update(map(mirror.copies.key, filter(failures.prevents_check, paths)))
+        return keys
+
     def connect(self, name: str, url: str, key: str | None) -> Upstream:
         """Return a separate client for a test, which reports the first failure. Close it."""
         settings = replace(self._settings_for(name, url, key), retry_attempts=0)

@@ -37,21 +37,22 @@ class UpstreamTrust:
         assert self._load_key is not None
         key = self._load_key()
         may_be_hub = self._settings().has_hub_url and key != verification.hexpm_key()
-        return self._build(key, supports_tls=not may_be_hub)
+        return self._build(key, self._settings().root_url, supports_tls=not may_be_hub)
 
     def of_named(self, row: NamedUpstream) -> Trust:
         """Return the trust of a vendor, or of an organization of hex.pm or the public upstream."""
         key = signing_key.load_public_key(row.public_key.encode())
         if upstreams.is_organization(row) and key == verification.hexpm_key():
-            return self._build(key, supports_tls=True)
+            return self._build(key, row.url, supports_tls=True)
         is_below_public = row.url == f"{self._settings().root_url}/repos/{row.name}"
         if is_below_public and self._load_key is not None and key == self._load_key():
-            return self.of_public()
-        return self._build(key, supports_tls=False)
+            return self._build(key, row.url, supports_tls=self.of_public().supports_tls)
+        return self._build(key, row.url, supports_tls=False)
 
-    def _build(self, key: RSAPublicKey, *, supports_tls: bool) -> Trust:
+    def _build(self, key: RSAPublicKey, url: str, *, supports_tls: bool) -> Trust:
         return Trust(
             key,
+            url=url,
             supports_tls=supports_tls,
             wants_tls=self._settings().wants_tls,
             members_support_tls=self._members_support_tls,

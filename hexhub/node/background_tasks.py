@@ -84,7 +84,9 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield outbound_tasks.assign_rechecks(hub, rechecks)
     yield sso_group_roles.task(store, hub.auth.sso, now)
     yield hub.auth.sso.failures.task(hub.node)
-    yield from ProjectChecks(hub.node, lambda: hub.lock_check, hub.clock).tasks()
+    yield from ProjectChecks(
+        hub.node, lambda: hub.lock_check, hub.clock, hub.upstreams.uncheckable_files
+    ).tasks()
     yield missing_administrators.task(store, config.admin_email, now)
     webhooks = _hook_sender(hub, config)
     yield outbound_tasks.assign_webhooks(hub, webhooks.task())

@@ -71,7 +71,15 @@ class LockChecker(Protocol):
 
 
 class ProjectChecks:
-    def __init__(self, node: Node, check: Callable[[], LockChecker], clock: Clock) -> None:
+    def __init__(
+        self,
+        node: Node,
+        check: Callable[[], LockChecker],
+        clock: Clock,
+        uncheckable_files: Callable[[], set[str]] = set,
+    ) -> None:
+        self._find_uncheckable = uncheckable_files
+        self._uncheckable: set[str] = set()
         self._node = node
         self._store = node.store
         self._check = check
@@ -127,6 +135,10 @@ class ProjectChecks:
 
     async def check_changed(self) -> None:
         """Check the projects affected by buffered changes, then queue due emails."""
+        # No row changes when a signature failure has lasted long enough to prevent a check.
+        before, self._uncheckable = self._uncheckable, self._find_uncheckable()
+        for key in before ^ self._uncheckable:
+            self._changes[CachedFile, (key,)] = self._clock.monotonic()
         changes, self._changes = self._changes, {}
         try:
             if changes:
@@ -224,7 +236,7 @@ def _affected_branches(view: View, changes: Iterable[RowKey]) -> dict[LockKey, N
     prefixes: set[tuple[str, ...]] = set()
     versions: dict[tuple[str, str, str], None] = {}
     for record, key in changes:
-        if record is Rule:
+        if record is Rule or (record is CachedFile and not _is_entry(key[0])):
             prefixes.add(())
         elif record is AcceptedAdvisory:
             prefixes.add(tuple(filter(None, key[:2])))

@@ -122,10 +122,14 @@ def mirror_export(options: Options, file: str, upstreams: tuple[str, ...], as_js
         click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
     listed = [row | {"reason": row["why"]} for row in stale]
     text = bundle_entries.describe_omitted(omitted) + text
-    if tls_only := sum(bool(row.get("tls_only")) for row in rows):
+    if tls_only := sum(map(_needs_trust_tls, rows)):
         text += f"\n{tls_only} have no valid signature, and require {trust.IMPORT_REQUIREMENTS}"
     counts = {"files": len(rows), "bytes": size, "tls_only": tls_only}
     show(counts | {"stale": listed, "omitted": omitted}, as_json, text)
+
+
+def _needs_trust_tls(row: Mapping[str, Any]) -> bool:
+    return bool(row.get("tls_only")) and not row.get("removed_at")
 
 
 def _folder(upstream: str) -> str:
@@ -366,7 +370,7 @@ class Section:
     @property
     def has_tls_only(self) -> bool:
         """Whether a file to import was admitted without a valid signature."""
-        return any(row.get("tls_only") and not row.get("removed_at") for row in self.files)
+        return any(map(_needs_trust_tls, self.files))
 
 
 def _read_manifest(data: Upload | None) -> tuple[dict[str, Section], list[dict[str, Any]]]:

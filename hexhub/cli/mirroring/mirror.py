@@ -503,7 +503,9 @@ def mirror_verify(options: Options, upstream: str | None, as_json: bool) -> None
     show(results, as_json, text)
     if bad:
         raise Failed(
-            "evict the damaged files; they will be fetched again on demand", ExitCode.FAILURE
+            "evict the damaged files; they will be fetched again on demand. "
+            "If a reason names a setting or a public key, check that first",
+            ExitCode.FAILURE,
         )
 
 

@@ -225,6 +225,13 @@ def rules_explain(options: Options, package: str, version: str, as_json: bool) -
     value = options.request("POST", "/rules/judge", body=body)
     decided = f" ({value['why']})" if not value["refused"] else ""
     show(value, as_json, f"{package} {version} {_verdict(value)}{decided}")
+    _warn_if_outdated([value])
+
+
+def _warn_if_outdated(verdicts: list[dict[str, Any]]) -> None:
+    """The verdicts are those of a download, but they cannot reflect a later advisory."""
+    for failure in dict.fromkeys(filter(None, (row.get("signature_failure") for row in verdicts))):
+        click.echo(f"hexhub: the rules applied to outdated data, because {failure}", err=True)
 
 
 @rules.command("test")
@@ -288,6 +295,7 @@ def rules_test(
     rows = [(row["repository"], row["name"], row["version"], _verdict(row)) for row in value]
     text = format_table(rows + other, ("REPOSITORY", "PACKAGE", "VERSION", "VERDICT"))
     show(value, as_json, text)
+    _warn_if_outdated(value)
     refused = sum(row["refused"] for row in value)
     if refused:
         raise Failed(f"{refused} of {len(value)} releases would be refused", ExitCode.INVALID)

@@ -49,7 +49,6 @@ from hexhub.mirror.client.response_info import Headers, ResponseInfo
 from hexhub.mirror.client.upstream import SMALL, Fetched, Site, Upstream
 from hexhub.mirror.signatures.trust import (
     Trust,
-    is_tls_only,
 )
 from hexhub.schema import CachedFile, FileAdmission, RetainedFlags
 from hexhub.storage import Spooled, Storage, open_referenced
@@ -579,7 +578,7 @@ class FileCache:
                 raise self.rejections.repeat(rejected)
             assert old is not None
             lacks_headers = kind.has_headers and not info.headers and self.headers.are_expected(old)
-            return None if lacks_headers or _needs_tls(old, kind, info) else received(info, old)
+            return None if lacks_headers or _must_verify(old, kind, info) else received(info, old)
 
         rejected = None if lost else self.rejections.unchanged(path)
         etag = rejected.etag if rejected else self._etag(old) if old and not lost else None
@@ -599,6 +598,8 @@ class FileCache:
             self._absent[path] = self.now() + kind.absent
             raise
         except HubError as error:
+            if kind.is_signed and isinstance(error, SignatureFailure):
+                self.signature_failures.add(path, error)
             # A cached failure would make clients receive the previous file, which is outdated.
             if not served:
                 self._note_failure(path, error)
@@ -617,7 +618,7 @@ class FileCache:
         lost: bool,
     ) -> CachedFile:
         """Verify and store a download, and return its row. Raises BadUpstreamResponse."""
-        if old and old.checksum == fetched.checksum and not _needs_tls(old, kind, fetched.info):
+        if old and old.checksum == fetched.checksum and not _must_verify(old, kind, fetched.info):
             if not lost:
                 self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
                 return old
@@ -629,8 +630,6 @@ class FileCache:
         except BadUpstreamResponse as error:
             if kind.is_signed:
                 self.rejections.add(path, fetched, error)
-            if kind.is_signed and isinstance(error, SignatureFailure):
-                self.signature_failures.add(path, error)
             raise
         row = self._row_of(path, fetched, self.now(), verified)
         await self._store_and_index(row, fetched.held, old, early)
@@ -807,9 +806,11 @@ def headers_path(path: str) -> str:
     return f"headers/{path}"
 
 
-def _needs_tls(row: CachedFile, kind: CachePolicy, info: ResponseInfo) -> bool:
-    """Whether a response cannot confirm a file, because only HTTPS authenticates it."""
-    return kind.is_signed and is_tls_only(row) and not info.over_tls
+def _must_verify(row: CachedFile, kind: CachePolicy, info: ResponseInfo) -> bool:
+    """Whether a response with unchanged content is not enough to confirm a file."""
+    if row.admission is None:  # its own signature may be the one that failed
+        return row.signature_failed_at is not None
+    return kind.is_signed and row.admission.tls_only and not info.over_tls
 
 
 async def _wait_for(fetch: _Fetch, wait_s: float) -> CachedFile:

@@ -15,6 +15,7 @@ from hexhub.formats.repository.resource_path import KEY_LISTS, SIGNING_KEYS
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
 from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.cache.local_records import ReceivedHeaders
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.schema import CachedFile
 
@@ -44,7 +45,7 @@ class HeaderRelay:
             copy = await self._renew(copy, kind)
         cache.count_response(copy, kind)
         received = cache.headers.get(copy.row)
-        if received is None or not received.fields:
+        if received is None or not self._expires(received):
             return copy
         deadline = None if copy.failed else received.at + RENEW_AFTER
         return replace(copy, headers=received.fields, deadline=deadline)
@@ -57,7 +58,11 @@ class HeaderRelay:
         age = now - received.at
         if row.path not in KEY_LISTS and age > self._age_of_keys(now):
             return True  # clients may now require a header, or reject the key that signed it
-        return bool(received.fields) and not timedelta() <= age < RENEW_AFTER
+        return self._expires(received) and not timedelta() <= age < RENEW_AFTER
+
+    def _expires(self, received: ReceivedHeaders) -> bool:
+        """An upstream with key lists may have omitted its headers only once."""
+        return bool(received.fields) or self._index.get(SIGNING_KEYS) is not None
 
     def _age_of_keys(self, now: datetime) -> timedelta:
         """Return the time since the list of signing keys appeared or changed."""

@@ -15,20 +15,20 @@ from datetime import datetime, timedelta
 import msgspec
 from cachetools import LRUCache
 
-from hexhub.errors import SignatureFailure
+from hexhub.errors import ReportedSignatureFailure, SignatureFailure
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.signatures.trust import Trust
 from hexhub.schema import CachedFile
 
 TOLERATED_FOR = timedelta(minutes=5)
 REMEMBERED_MAX = 10_000
-CHECK_UPSTREAM_HUB = "run hexhub doctor on the upstream hub, which reports this failure"
 
 
 @dataclass(frozen=True, slots=True)
 class _Failure:
     since: datetime
     hides_changes: bool
+    is_reported: bool
 
 
 class SignatureFailures:
@@ -49,7 +49,9 @@ class SignatureFailures:
     def add(self, path: str, error: SignatureFailure) -> None:
         """Record a rejected download. Only the first of a series is replicated."""
         since = self._own_since(path) or self._now()
-        self._seen[path] = _Failure(since, error.hides_changes)
+        self._seen[path] = _Failure(
+            since, error.hides_changes, isinstance(error, ReportedSignatureFailure)
+        )
         if (row := self._index.get(path)) is not None and row.signature_failed_at != since:
             self._index.put(msgspec.structs.replace(row, signature_failed_at=since))
 
@@ -87,11 +89,13 @@ class SignatureFailures:
 
     def next_step(self, path: str) -> str:
         """Return the advice for a file's failure."""
-        return self._trust.next_step if self._own_since(path) else CHECK_UPSTREAM_HUB
+        seen = self._seen.get(path)
+        is_own = self._own_since(path) and not (seen and seen.is_reported)
+        return self._trust.next_step if is_own else ReportedSignatureFailure.NEXT_STEP
 
     def error(self, path: str) -> SignatureFailure:
         """Return the cause and the next step of a file's failure."""
-        return self._trust.failure(self.next_step(path))
+        return SignatureFailure(self.next_step(path))
 
     def _reported_at(self, path: str) -> datetime | None:
         return row.failure_reported_at if (row := self._index.get(path)) else None

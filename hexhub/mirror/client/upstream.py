@@ -20,7 +20,13 @@ from aiohttp import ClientError, ClientResponse, ClientTimeout
 from yarl import URL
 
 from hexhub.clock import Clock
-from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
+from hexhub.errors import (
+    BadUpstreamResponse,
+    NotFound,
+    ReportedSignatureFailure,
+    TooLarge,
+    Unreachable,
+)
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.formats.repository.resource_path import KEY_LISTS
 from hexhub.mirror.client import response_info, retries
@@ -421,6 +427,8 @@ class Upstream:
         if status == 401:
             given = "rejected" if self.settings.auth_key else "requires authentication: set"
             raise KeyRejected(f"the upstream {given} UPSTREAM_AUTH_KEY", status)
+        if response_info.FAILURE_HEADER in response.headers:
+            raise ReportedSignatureFailure
         retries.check_status(response, self._clock)
         raise BadUpstreamResponse(f"the upstream returned status {status}")
 

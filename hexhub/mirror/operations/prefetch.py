@@ -102,6 +102,8 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
             _, known = await mirror.releases.package(name)
         except NotFound:
             return []
+        if mirror.signature_failures.hides_changes(path := f"packages/{name}"):
+            raise mirror.signature_failures.error(path)  # the highest version is unknown
         verdicts = await mirror.verdicts.of_package(known)
         if verdicts.error is not None:
             raise verdicts.error

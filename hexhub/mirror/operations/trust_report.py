@@ -11,10 +11,9 @@ from yarl import URL
 
 from hexhub.mirror.cache.signature_failures import TOLERATED_FOR
 from hexhub.mirror.mirror import Mirror
-from hexhub.mirror.signatures.trust import TLS_SETTING
+from hexhub.mirror.signatures.trust import MANUAL, TLS_SETTING
 
 HEXPM_HOST = "repo.hex.pm"
-MANUAL = "docs/upstream-signing.md"
 PATHS_SHOWN = 3
 
 
@@ -37,7 +36,7 @@ class TrustReport:
     findings: list[TrustFinding]
 
 
-def build(mirror: Mirror) -> TrustReport:
+async def build(mirror: Mirror) -> TrustReport:
     """Build the report without a request."""
     failures = mirror.signature_failures.current()
     return TrustReport(
@@ -46,7 +45,12 @@ def build(mirror: Mirror) -> TrustReport:
         mirror.trust.fingerprint,
         "tls" if mirror.trust.admits_tls else "signature",
         len(failures),
-        [*_check_failures(mirror, failures), *_check_mode(mirror), *_check_route(mirror)],
+        [
+            *_check_failures(mirror, failures),
+            *await _check_offline_cache(mirror),
+            *_check_mode(mirror),
+            *_check_route(mirror),
+        ],
     )
 
 
@@ -61,6 +65,19 @@ def _check_failures(mirror: Mirror, failures: dict[str, datetime]) -> Iterator[T
         f"({', '.join(paths[:PATHS_SHOWN])}{more}), so new releases and advisories do not arrive",
         mirror.signature_failures.next_step(paths[0]),
     )
+
+
+async def _check_offline_cache(mirror: Mirror) -> list[TrustFinding]:
+    """An offline hub cannot replace the files that it no longer accepts."""
+    if mirror.upstream.settings.offline:
+        async for rows in mirror.cached.batches("packages/"):
+            for row in rows:
+                if not mirror.trust.accepts(row):
+                    reason = mirror.trust.describe_refusal(row)
+                    message = f"packages of {mirror.upstream.name} are not served: {reason}"
+                    next_step = "restore the setting or the key, import a new export, or evict them"
+                    return [TrustFinding("bad", message, next_step)]
+    return []
 
 
 def _check_mode(mirror: Mirror) -> Iterator[TrustFinding]:

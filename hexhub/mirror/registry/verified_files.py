@@ -29,6 +29,7 @@ from hexhub.mirror.registry.signed_files import DECODED_MAX, SignedFiles
 from hexhub.mirror.registry.upstream_removals import UpstreamRemovals, versions_of
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import (
+    is_tls_only,
     unverified_payload,
 )
 from hexhub.schema import CachedFile, FileAdmission
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
 DOCUMENT_SIZE_MAX = 8 * 1024 * 1024
 REFETCH_INTERVAL = timedelta(seconds=5)
 """Minimum interval between refetches of an entry or list that does not match a requested file."""
+EARLIER_KEY = FileAdmission(key="unknown")
 
 
 class VerifiedFiles(SignedFiles):
@@ -132,7 +134,7 @@ class VerifiedFiles(SignedFiles):
         if (row := self.index.get_any(f"packages/{name}")) is None:
             return False
         if row.admission is not None:
-            return row.admission.key != self.trust.fingerprint
+            return not row.admission.tls_only and not self.trust.accepts(row)
         try:
             await self.read_package(row)
         except HubError as error:
@@ -159,6 +161,11 @@ class VerifiedFiles(SignedFiles):
             self.removals.record_missing(before, versions_of(new.package), new.at)
         known = await self.facts.observe(old, [before, new] if before else [new])
         self.removals.update_tarballs(known, tarballs)
+        is_signed = admission == self.trust.by_signature
+        if is_signed and before is None and await self.has_entry_of_other_key(new.package.name):
+            for row in self.index.all_tarballs(new.package.name).values():
+                if row.admission is None:  # only the entry that is replaced now shows its key
+                    self.index.put(msgspec.structs.replace(row, admission=EARLIER_KEY))
         self._readmit_tarballs(new.package, admission, tarballs)
         return Verified(admission, legacy_flags.encode(known, new.at))
 
@@ -171,10 +178,11 @@ class VerifiedFiles(SignedFiles):
         """Let an entry verify the tarballs of another key or of TLS, without a new download."""
         for release in package.releases:
             cached = tarballs.get(release.version)
-            if cached and cached.admission not in (None, admission, self.trust.by_signature):
-                row = self.index.get_any(cached.path)
-                if row is not None and row.checksum == release.outer_checksum:
-                    self.index.put(msgspec.structs.replace(row, admission=admission))
+            row = self.index.get_any(cached.path) if cached else None
+            if row is None or row.checksum != release.outer_checksum:
+                continue
+            if not self.trust.accepts(row) or (is_tls_only(row) and not admission.tls_only):
+                self.index.put(msgspec.structs.replace(row, admission=admission))
 
     async def _verify_tarball(
         self, path: str, fetched: Fetched, old: CachedFile | None
@@ -187,7 +195,7 @@ class VerifiedFiles(SignedFiles):
         if wanted is None:
             # While storage fails, clients receive entries that are not in the index.
             checksum, admission = self._downloaded.get(name, (b"", None))
-            if admission != self.trust.by_tls or self.trust.accepts_tls:
+            if admission is None or not admission.tls_only or self.trust.accepts_tls:
                 wanted = checksum_of(self._decoded.get(checksum), version)
         if wanted is None:
             raise BadUpstreamResponse(f"{path}: there is no signed checksum for it")

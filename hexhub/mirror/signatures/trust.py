@@ -20,6 +20,7 @@ from hexhub.schema import CachedFile, FileAdmission
 TLS_SETTING = "HEXHUB_UPSTREAM_VERIFY=tls"
 TLS_RELEASE = "0.7.0"
 """Earlier releases would serve a file without looking at how it was admitted."""
+MANUAL = "docs/upstream-signing.md"
 CHECK_KEY = "check the upstream's public key, and any proxy that changes its files"
 
 
@@ -30,11 +31,13 @@ class Trust:
         self,
         key: RSAPublicKey,
         *,
+        url: str = "",
         supports_tls: bool = False,
         wants_tls: bool = False,
         members_support_tls: Callable[[], bool] = lambda: True,
     ) -> None:
         self._key = key
+        self._url = url
         self._members_support_tls = members_support_tls
         self.fingerprint = signing_key.fingerprint(key)
         self.has_hexpm_key = key == verification.hexpm_key()
@@ -72,10 +75,14 @@ class Trust:
 
     def accepts(self, row: CachedFile) -> bool:
         """Whether a cached file's admission holds. A row without one is verified by `read`."""
-        found = row.admission
-        return found is None or (
-            found.key == self.fingerprint and (not found.tls_only or self.accepts_tls)
-        )
+        if row.admission is None:
+            return True
+        return self._is_same_upstream(row) and (self.accepts_tls or not row.admission.tls_only)
+
+    def _is_same_upstream(self, row: CachedFile) -> bool:
+        """TLS authenticated the URL, so a member with a wrong key cannot invalidate such a file."""
+        is_same_key = row.admission is not None and row.admission.key == self.fingerprint
+        return is_same_key or (is_tls_only(row) and row.upstream == self._url)
 
     def require(self, row: CachedFile) -> None:
         """Raise BadUpstreamResponse unless a cached file's admission holds."""
@@ -93,16 +100,13 @@ class Trust:
 
     def describe_refusal(self, row: CachedFile) -> str:
         """Explain why `accepts` is false."""
-        if row.admission == self.by_tls:
+        if self._is_same_upstream(row):
             return f"the cached {row.path} has no valid signature, so it requires {TLS_SETTING}"
         return f"the signature for the cached {row.path} was verified with another public key"
 
-    def failure(self, next_step: str = "") -> SignatureFailure:
+    def failure(self) -> SignatureFailure:
         """Return the error for a file with a bad signature."""
-        return SignatureFailure(
-            "the upstream's registry has a bad signature. "
-            f"Next step for the hub's administrator: {next_step or self.next_step}"
-        )
+        return SignatureFailure(self.next_step)
 
     @property
     def next_step(self) -> str:
@@ -111,14 +115,14 @@ class Trust:
             return CHECK_KEY
         if not self.wants_tls:
             return (
-                f"if hex.pm has ended its RSA signature, set {TLS_SETTING} on every node; "
-                f"otherwise, {CHECK_KEY}"
+                f"if hex.pm has ended its RSA signature, set {TLS_SETTING} as {MANUAL} "
+                f"describes; otherwise, {CHECK_KEY}"
             )
         if not self.admits_tls:
             return f"upgrade every member to {TLS_RELEASE} or later, which {TLS_SETTING} requires"
         return (
-            f"{CHECK_KEY}; {TLS_SETTING} applies only to an HTTPS upstream that is not a hub and "
-            "does not redirect to another host"
+            f"resume the upstream if it is paused; otherwise, {CHECK_KEY}. {TLS_SETTING} applies "
+            "only to an HTTPS upstream that is not a hub and does not redirect to another host"
         )
 
 

@@ -204,7 +204,7 @@ async def list_evicted(call: Call) -> StreamResponse:
 )
 async def list_trust(call: Call) -> object:
     """Report how this node verifies each upstream, and any signature failure."""
-    return [asdict(trust_report.build(mirror)) for mirror in call.hub.upstreams.mirrors()]
+    return [asdict(await trust_report.build(mirror)) for mirror in call.hub.upstreams.mirrors()]
 
 
 @routes.get("/mirror/rejected", allow=READ)

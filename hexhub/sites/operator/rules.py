@@ -100,7 +100,7 @@ async def identify_releases(call: Call, *, file: Query[str | None]) -> object:
 @routes.post("/rules/judge", allow=READ)
 @Spec(
     returns="""{repository: str, name: str, version: str, refused: bool, rule: str|null,
-    why=reason: str, until: time|null, removed: bool}"""
+    why=reason: str, until: time|null, removed: bool, signature_failure: str|null}"""
 )
 async def evaluate(
     call: Call,
@@ -114,6 +114,10 @@ async def evaluate(
     repository = repository or PUBLIC
     more = [_build_rule(call, each) for each in extra or ()]
     verdict = await rule_verdicts.evaluate_release(call.hub, repository, name, version, more)
+    failure = None
+    if (mirror := call.hub.upstreams.mirror(repository)) is not None:
+        status = await mirror.releases.cached(name, version)
+        failure = mirror.releases.signature_failure(status) if status.known.entry else None
     return {
         "repository": repository,
         "name": name,
@@ -123,4 +127,5 @@ async def evaluate(
         "why": verdict.why,
         "until": verdict.until,
         "removed": await rule_verdicts.removed_upstream(call.hub, repository, name, version),
+        "signature_failure": failure,
     }

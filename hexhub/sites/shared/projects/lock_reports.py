@@ -216,7 +216,7 @@ def incomplete_message(report: LockReport) -> str:
     if failures := [each.signature_failure for each in report.releases if each.signature_failure]:
         return (
             f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases "
-            f"were not checked. For {len(failures)}, {failures[0]}."
+            f"were not checked, because {failures[0]}."
         )
     if contradicted := sum(each.contradicted for each in report.releases):
         return (

@@ -77,7 +77,7 @@ async def show(call: Call) -> StreamResponse:
         width=sparklines.WIDTH,
         height=sparklines.HEIGHT,
         upstream=upstream.state(hub),
-        trust=[trust_report.build(each) for each in hub.upstreams.mirrors()],
+        trust=[await trust_report.build(each) for each in hub.upstreams.mirrors()],
         damaged=hub.storage.damaged,
     )
 

@@ -38,10 +38,10 @@ FIELDS = (
 @routes.get("/upstream", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
     """Show the upstream status and settings."""
-    return _page(call)
+    return await _page(call)
 
 
-def _page(
+async def _page(
     call: Call,
     *,
     status: int = 200,
@@ -75,7 +75,7 @@ def _page(
         bounds=mirror_settings.BOUNDS,
         errors=errors or {},
         trials=trials,
-        trust=[trust_report.build(each) for each in hub.upstreams.mirrors()],
+        trust=[await trust_report.build(each) for each in hub.upstreams.mirrors()],
     )
 
 
@@ -126,7 +126,7 @@ async def update_settings(call: Call) -> StreamResponse:
     try:
         new = mirror_settings.parse_form(fields, paused="paused" in call.body)
     except Invalid as error:
-        return _page(call, status=422, errors=error.errors, typed=fields)
+        return await _page(call, status=422, errors=error.errors, typed=fields)
     await call.hub.store.transact(mirror_settings.put, call.origin, new, call.now)
     return pages.redirect("/admin/upstream")
 
@@ -136,4 +136,4 @@ async def check_connection(call: Call) -> StreamResponse:
     """Send a request to the upstream now, and show the result."""
     if call.hub.mirror is None:
         raise NotFound
-    return _page(call, trials=await upstream_check.run_checks(call.hub.mirror))
+    return await _page(call, trials=await upstream_check.run_checks(call.hub.mirror))

@@ -91,6 +91,18 @@ async def test_new_signing_keys_renew_the_cached_files_immediately(world):
     assert world.upstream.requests[PINE] == 3
 
 
+async def test_an_omitted_header_is_requested_again_after_two_minutes(world):
+    node, lifetime = await world.start("hub", face="hot"), world.upstream.lifetime
+    await get(node, SIGNING)
+    world.upstream.lifetime = None
+    for _ in range(3):
+        assert await header(node) is None
+        world.upstream.lifetime = lifetime
+        await poll(node)
+        await world.advance(seconds=41)
+    assert await header(node) == world.upstream.issued[PINE][0]
+
+
 async def test_an_imported_file_receives_a_header_on_its_first_request(world):
     source, target = await world.start("source"), await world.start("target")
     await get(source, PINE)

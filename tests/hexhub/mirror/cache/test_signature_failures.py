@@ -5,6 +5,7 @@ import json
 import pytest
 
 from hexhub.formats.repository.registry_values import Severity
+from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.release_checks import gate, open_world, settle
 from tests.hexhub.mirror.signing_checks import PINE, SETTING, TARBALL, get, reload_tls, statuses
@@ -46,6 +47,8 @@ async def test_a_failed_download_names_the_cause_immediately(world, node):
     outdated = await get(node, f"/repo{PINE}")
     assert (outdated.status, SETTING in outdated.headers["X-Hex-Message"]) == (200, True)
     assert await statuses(node, TARBALL) == [200]
+    prefetch = await node("mirror", "add", "pine")
+    assert (prefetch.code != 0, SETTING in prefetch.out + prefetch.err) == (True, True)
 
 
 async def test_the_gate_is_incomplete_after_five_minutes(world, node):
@@ -57,6 +60,25 @@ async def test_the_gate_is_incomplete_after_five_minutes(world, node):
     for options in ([], ["--allow-incomplete"]):
         done = await node("check", str(lock), "--hub", node.hub.url, "--fail", "high", *options)
         assert (done.code, SETTING in done.out) == (6, True)
+    for command in (["test", "--lock", str(lock)], ["explain", "pine", "1.0.0"]):
+        assert SETTING in (await node("rules", *command)).err
+
+
+async def test_a_stored_project_is_checked_when_a_failure_lasts_and_when_it_ends(world, node):
+    hub, mara = node.hub.hub, await node.hub.user("mara")
+    await node.hub.organization("acme", mara)
+    await mara.put("/api/orgs/acme/projects/shop/lock", data=mix_lock({"pine": "1.0.0"}))
+    checks = ProjectChecks(
+        hub.node, lambda: hub.lock_check, hub.clock, hub.upstreams.uncheckable_files
+    )
+    for wants_tls, is_incomplete in ((False, False), (False, True), (True, False)):
+        reload_tls(node, wants_tls)
+        await world.advance(minutes=3)
+        await get(node, "/names")
+        await settle(node)
+        await checks.check_changed()
+        (project,) = (await mara.get("/api/orgs/acme/projects")).value
+        assert project["incomplete"] == is_incomplete
 
 
 @pytest.mark.parametrize("valid", [[], [PINE], ["/names", "/versions"]])
@@ -96,6 +118,8 @@ async def test_a_repeated_failure_writes_nothing_and_the_setting_ends_it_immedia
 async def test_a_branch_reports_the_failure_of_its_central_hub(world, node):
     early = await world.start_branch(node, "early")
     assert await check(early) == {"passed"}
+    refused = await get(early, "/repo/packages/oak")
+    assert (refused.status, b"doctor on the upstream hub" in refused.body) == (502, True)
     await world.advance(minutes=6)
     branches = (early, await world.start_branch(node, "late"))
     for branch in branches:

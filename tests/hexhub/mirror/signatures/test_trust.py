@@ -164,7 +164,10 @@ async def test_a_member_without_the_setting_refuses_marked_files_of_its_peer(wor
 async def test_a_new_key_invalidates_earlier_admissions(world, is_recorded):
     node, key, file = await world.start("hub"), signing_key.generate(), world.folder / "new.pem"
     file.write_bytes(signing_key.public_key_pem(key))
-    assert await statuses(node, *FILES) == [200] * 4
+    dropped = {"pine": "/tarballs/pine-6.6.6.tar", "oak": "/tarballs/oak-6.6.6.tar"}
+    for name in dropped:
+        world.upstream.publish(name, "6.6.6")
+    assert await statuses(node, *FILES, "/names", *dropped.values()) == [200] * 7
     await settle(node)
     index = node.hub.hub.mirror.copies
     for row in () if is_recorded else index.all():
@@ -172,12 +175,23 @@ async def test_a_new_key_invalidates_earlier_admissions(world, is_recorded):
     node = await world.start("hub", upstream_public_key_file=str(file), offline="true")
     assert set(await statuses(node, *FILES)) == {503 if is_recorded else 502}
     assert await statuses(await world.start("hub", offline="true"), *FILES) == [200] * 4
+    for name in dropped:
+        world.upstream.remove(name, "6.6.6")
     for path in (PINE, "/names", "/versions"):
         payload = envelope.read_unverified(world.upstream.files[path], size_max=1 << 20)
         world.upstream.files[path] = envelope.seal(payload, key)
     node = await world.start("hub", upstream_public_key_file=str(file))
     assert await statuses(node, *reversed(FILES)) == [200] * 4
     assert world.upstream.requests[TARBALL] == 1
+    assert await statuses(node, dropped["pine"]) == [404]
+    assert (await node("mirror", "export", str(world.folder / "export.tar"))).code == 0
+
+
+async def test_a_wrong_key_can_be_reverted_with_tls(world):
+    file = world.folder / "wrong.pem"
+    file.write_bytes(signing_key.public_key_pem(signing_key.generate()))
+    for settings in ({}, {"upstream_public_key_file": str(file)}, {"offline": "true"}):
+        assert await statuses(await world.start("hub", **TLS, **settings), *FILES) == [200] * 4
 
 
 async def test_an_import_of_marked_files_needs_the_setting_and_the_option(world):
@@ -193,7 +207,9 @@ async def test_an_import_of_marked_files_needs_the_setting_and_the_option(world)
         assert (await target("mirror", "import", file, "--trust-tls")).code == 0
     assert await statuses(target, *FILES) == [200] * 4
     assert await marked(target) == await marked(source)
-    refused = await get(await world.start("target", offline="true"), TARBALL)
+    target = await world.start("target", offline="true")
+    doctor, refused = await target("doctor"), await get(target, TARBALL)
+    assert (doctor.code, SETTING in doctor.out) == (1, True)
     assert (refused.status, SETTING.encode() in refused.body) == (503, True)
 
 
@@ -229,5 +245,5 @@ async def test_an_upstream_that_could_forge_files_is_reported(
     if basis == "key":
         monkeypatch.setattr(verification, "hexpm_key", KEY.public_key)
     node = await world.start("hub", upstream_repo_url=url, **TLS if basis == "setting" else {})
-    found = [each.level for each in trust_report.build(node.hub.hub.mirror).findings]
+    found = [each.level for each in (await trust_report.build(node.hub.hub.mirror)).findings]
     assert found == ([] if basis == "neither" else ["note", *levels])
