@@ -72,6 +72,7 @@ async def serve(
     headers: dict[str, str],
     *,
     elsewhere: bool = False,
+    etag_suffix: str = "",
 ) -> StreamResponse:
     """Serve an object, a byte range or a 304. Raises Unavailable if it is damaged or missing.
 
@@ -79,7 +80,7 @@ async def serve(
     never redirected, because the client would forward them. Nor is HEAD, for which a URL presigned
     for GET is invalid.
     """
-    etag = f'"{checksum.hex()}"'
+    etag = f'"{checksum.hex()}{etag_suffix}"'
     headers = headers | {"ETag": etag, "Accept-Ranges": "bytes"}
     if conditional.is_fresh(request, etag):
         return Response(status=304, headers=headers)

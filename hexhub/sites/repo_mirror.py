@@ -54,6 +54,11 @@ def cache_headers(mirror: Mirror, copy: CacheResult, scope: str, age: str) -> di
     return fields
 
 
+def _etag_suffix(headers: dict[str, str]) -> str:
+    """After a 304, nginx serves its stored headers, which would hide a failure's start or end."""
+    return "-outdated" if FAILURE_HEADER in headers else ""
+
+
 async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """`names`, `versions` or `packages/NAME` as the upstream signed it."""
     stamp = _stamp(call, mirror, _name(path), path, headers_path(path), resource_path.SIGNING_KEYS)
@@ -98,8 +103,9 @@ async def serve_named(call: Call, mirror: Mirror, path: str) -> StreamResponse:
 
 def serve_signed(call: Call, resource: SignedResource, headers: dict[str, str]) -> StreamResponse:
     """Serve a registry resource that this hub has signed, or a 304."""
-    headers = headers | {"ETag": resource.etag, HUB_HEADER: "1"}
-    if is_fresh(call.request, resource.etag):
+    etag = f'{resource.etag[:-1]}{_etag_suffix(headers)}"'
+    headers = headers | {"ETag": etag, HUB_HEADER: "1"}
+    if is_fresh(call.request, etag):
         return Response(status=304, headers=headers)
     return Response(body=resource.body, headers=headers)
 
@@ -207,13 +213,14 @@ def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp
 async def _serve_blob(
     call: Call, mirror: Mirror, copy: CacheResult, scope: str, age: str
 ) -> StreamResponse:
-    hub = call.hub
+    hub, headers = call.hub, cache_headers(mirror, copy, scope, age)
     response = await blobs.serve(
         call.request,
         hub.storage,
         hub.files.small_blobs,
         copy.row.checksum,
-        cache_headers(mirror, copy, scope, age),
+        headers,
+        etag_suffix=_etag_suffix(headers),
     )
     response.headers.extend(copy.headers)
     return response

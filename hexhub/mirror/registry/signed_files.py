@@ -9,11 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
+import msgspec
 from cachetools import LRUCache
 
 from hexhub import allocator
 from hexhub.domain.rules.known_package import ListEvidence
-from hexhub.errors import BadUpstreamResponse, HubError, Unreachable
+from hexhub.errors import BadUpstreamResponse, HubError, SignatureFailure, Unreachable
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache, Verified
@@ -37,6 +38,7 @@ OFF_LOOP_SIZE = 16 * 1024
 DECODED_MAX = 2000
 """Size of the cache of decoded packages."""
 UNREADABLE_FOR = timedelta(seconds=30)
+EARLIER_KEY = FileAdmission(key="unknown")
 
 
 class SignedFiles:
@@ -175,6 +177,25 @@ class SignedFiles:
 
     def _remember(self, checksum: bytes, package: wire.RegistryPackage) -> None:
         self._decoded[checksum] = package
+
+    async def has_entry_of_other_key(self, name: str) -> bool:
+        """Whether a package's cached entry was admitted with a key other than the configured one."""
+        if (row := self.index.get_any(f"packages/{name}")) is None:
+            return False
+        if row.admission is not None:
+            return not row.admission.tls_only and not self.trust.accepts(row)
+        try:
+            await self.read_package(row)
+        except HubError as error:
+            return isinstance(error, SignatureFailure)
+        return False
+
+    async def record_earlier_key(self, name: str) -> None:
+        """Call this before dropping an entry, which alone shows the key of tarballs before 0.7.0."""
+        if await self.has_entry_of_other_key(name):
+            for row in self.index.all_tarballs(name).values():
+                if row.admission is None:
+                    self.index.put(msgspec.structs.replace(row, admission=EARLIER_KEY))
 
     async def lists(self, max_age: timedelta) -> SignedLists:
         """Return both lists, revalidated unless that happened within `max_age`.

@@ -292,6 +292,7 @@ class UpstreamRemovals:
             entry = self._facts.evidence(row, await self._files.read_package(row))
         except HubError:
             structlog.get_logger().warning("package removed upstream", package=name)
+            await self._files.record_earlier_key(name)
         else:
             self.record_missing(entry, frozenset(), at)
         self._facts.before_eviction(row)

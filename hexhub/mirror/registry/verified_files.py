@@ -41,7 +41,6 @@ if TYPE_CHECKING:
 DOCUMENT_SIZE_MAX = 8 * 1024 * 1024
 REFETCH_INTERVAL = timedelta(seconds=5)
 """Minimum interval between refetches of an entry or list that does not match a requested file."""
-EARLIER_KEY = FileAdmission(key="unknown")
 
 
 class VerifiedFiles(SignedFiles):
@@ -129,18 +128,6 @@ class VerifiedFiles(SignedFiles):
         except HubError:
             return False
 
-    async def has_entry_of_other_key(self, name: str) -> bool:
-        """Whether a package's cached entry was admitted with a key other than the configured one."""
-        if (row := self.index.get_any(f"packages/{name}")) is None:
-            return False
-        if row.admission is not None:
-            return not row.admission.tls_only and not self.trust.accepts(row)
-        try:
-            await self.read_package(row)
-        except HubError as error:
-            return isinstance(error, SignatureFailure)
-        return False
-
     async def previous_entry(self, row: CachedFile | None) -> EntryEvidence | None:
         """Return a cached entry; None if there is none, or if its bytes are lost."""
         try:
@@ -161,11 +148,8 @@ class VerifiedFiles(SignedFiles):
             self.removals.record_missing(before, versions_of(new.package), new.at)
         known = await self.facts.observe(old, [before, new] if before else [new])
         self.removals.update_tarballs(known, tarballs)
-        is_signed = admission == self.trust.by_signature
-        if is_signed and before is None and await self.has_entry_of_other_key(new.package.name):
-            for row in self.index.all_tarballs(new.package.name).values():
-                if row.admission is None:  # only the entry that is replaced now shows its key
-                    self.index.put(msgspec.structs.replace(row, admission=EARLIER_KEY))
+        if before is None and not admission.tls_only:
+            await self.record_earlier_key(new.package.name)
         self._readmit_tarballs(new.package, admission, tarballs)
         return Verified(admission, legacy_flags.encode(known, new.at))
 

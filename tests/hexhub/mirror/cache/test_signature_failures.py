@@ -5,6 +5,7 @@ import json
 import pytest
 
 from hexhub.formats.repository.registry_values import Severity
+from hexhub.mirror.client.response_info import FAILURE_HEADER
 from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.release_checks import gate, open_world, settle
@@ -130,6 +131,18 @@ async def test_a_branch_reports_the_failure_of_its_central_hub(world, node):
     reload_tls(node, True)
     await world.advance(minutes=1)
     assert [await check(branch) for branch in branches] == [{"passed"}] * 2
+
+
+@pytest.mark.parametrize("path", [PINE, f"/repo{PINE}"])
+async def test_a_caching_proxy_receives_a_full_response_when_a_failure_starts_and_ends(
+    world, node, path
+):
+    response = await get(node, path)
+    for wants_tls, expected in ((False, (200, True)), (False, (304, True)), (True, (200, False))):
+        reload_tls(node, wants_tls)
+        await world.advance(minutes=6)
+        response = await get(node, path, **{"If-None-Match": response.headers["ETag"]})
+        assert (response.status, FAILURE_HEADER in response.headers) == expected
 
 
 async def test_doctor_the_metric_and_the_overview_report_a_lasting_failure(world, node):

@@ -183,7 +183,9 @@ async def test_a_new_key_invalidates_earlier_admissions(world, is_recorded):
     node = await world.start("hub", upstream_public_key_file=str(file))
     assert await statuses(node, *reversed(FILES)) == [200] * 4
     assert world.upstream.requests[TARBALL] == 1
-    assert await statuses(node, dropped["pine"]) == [404]
+    for _ in range(2):
+        assert await statuses(node, *dropped.values()) == [404, 404]
+        await world.advance(minutes=10)
     assert (await node("mirror", "export", str(world.folder / "export.tar"))).code == 0
 
 
