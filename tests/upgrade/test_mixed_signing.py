@@ -11,11 +11,12 @@ CACHED = [f"cached{number}" for number in range(9)]
 UNCACHED = [f"uncached{number}" for number in range(9)]
 
 
-def test_headers_are_relayed_and_tls_waits_for_the_last_member(tmp_path):
+@releases.previous_and(releases.V0_6_0)
+def test_headers_are_relayed_and_tls_waits_for_the_last_member(tmp_path, release):
     with chained_upstream.serving_on_thread() as upstream:
         for name in (*CACHED, *UNCACHED, "later"):
             upstream.publish(name, "1.0.0")
-        root = releases.check_out(releases.V0_6_0)
+        root = releases.check_out(release)
         members = start(tmp_path, 3, root=root, **upstream.environment(tmp_path))
         try:
             members.wait_until_healthy()
