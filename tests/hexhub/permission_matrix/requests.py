@@ -122,7 +122,11 @@ async def send_request(world: World, asked: Asked, caller: Caller) -> Answer:
     if expected.data is not None:
         value = None
     return await world.site.ask(
-        asked.method, asked.path, caller.headers, data=expected.data, value=value
+        asked.method,
+        asked.path,
+        {**caller.headers, **expected.headers},
+        data=expected.data,
+        value=value,
     )
 
 

@@ -32,6 +32,7 @@ class Ask:
     data: bytes | None = None
     fields: Mapping[str, str] = field(default_factory=dict)
     path: Mapping[str, str] = field(default_factory=dict)
+    headers: Mapping[str, str] = field(default_factory=dict)
     found: bool = True
     again: Callable[[World, Caller], Awaitable[Any]] | None = None
     tried_by: Rule = lambda caller: True
@@ -304,8 +305,8 @@ API = (
         "GET /keys": ask(person),
         "GET /keys/{key}": ask(person),
         # Without a mirror, these are keys too. `test_header_relay.py` covers the key lists.
-        "GET /keys/intermediate": ask(person, found=False),
-        "GET /keys/signing": ask(person, found=False),
+        "GET /keys/intermediate": ask(person, found=False, headers={"Accept": "*/*"}),
+        "GET /keys/signing": ask(person, found=False, headers={"Accept": "*/*"}),
         "POST /keys": ask(own_keys, {"name": ""}),
         "DELETE /keys/{key}": ask(own_keys, again=_spare_key),
         "DELETE /keys": ask(own_keys, tried_by=lambda caller: not own_keys(caller)),

@@ -13,6 +13,7 @@ import pytest
 import pytest_asyncio
 
 from hexhub.domain.accounts.anonymous_access import BY_SETTING
+from hexhub.formats.repository.resource_path import KEY_LISTS
 from hexhub.sites.mcp.tools import TOOLS
 from hexhub.sites.web.packages.package_tabs import TABS
 from tests.hexhub.packages import docs, package
@@ -127,6 +128,8 @@ async def planted(folder, **settings):
     upstream.add(package("plug"), docs=docs())
     for name in ("paid", "sec"):
         vendor.add(package(name, VERSION, "zzmembervendor"), docs=docs("zzmembervendor"))
+    for path in KEY_LISTS:
+        upstream.files[f"/{path}"], vendor.files[f"/{path}"] = b"public keys", b"zzmembervendor"
     (folder / "upstream.pem").write_bytes(PEM)
     with upstream.build().serve() as url, vendor.build().serve() as vendor_url:
         settings |= {f"upstream{part}_url": url for part in ("", "_repo", "_api", "_builds")}
