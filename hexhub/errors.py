@@ -158,7 +158,7 @@ class SignatureFailure(BadUpstreamResponse):
 class ReportedSignatureFailure(SignatureFailure):
     """An upstream hub reports a signature failure of its own upstream (502)."""
 
-    NEXT_STEP = "run hexhub doctor on the upstream hub, which reports this failure"
+    NEXT_STEP = "the upstream hub reports this failure, so run `hexhub doctor` there"
 
     def __init__(self) -> None:
         super().__init__(self.NEXT_STEP)

@@ -120,14 +120,14 @@ async def test_a_branch_reports_the_failure_of_its_central_hub(world, node):
     early = await world.start_branch(node, "early")
     assert await check(early) == {"passed"}
     refused = await get(early, "/repo/packages/oak")
-    assert (refused.status, b"doctor on the upstream hub" in refused.body) == (502, True)
+    assert (refused.status, b"the upstream hub reports" in refused.body) == (502, True)
     await world.advance(minutes=6)
     branches = (early, await world.start_branch(node, "late"))
     for branch in branches:
         assert (await check(branch), await statuses(branch, TARBALL)) == ({"incomplete"}, [200])
         await settle(branch)
         doctor = await branch("doctor")
-        assert (doctor.code, "doctor on the upstream hub" in doctor.out) == (1, True)
+        assert (doctor.code, "the upstream hub reports" in doctor.out) == (1, True)
     reload_tls(node, True)
     await world.advance(minutes=1)
     assert [await check(branch) for branch in branches] == [{"passed"}] * 2
