@@ -292,7 +292,7 @@ class SourceClient:
             return None
         try:
             payload, admission = await asyncio.to_thread(
-                self._trust.admit, body, over_tls=infos[-1].over_tls
+                self._trust.admit, body, over_tls=infos[-1].over_tls, size_max=RESOURCE_SIZE_MAX
             )
         except SignatureFailure:
             advice = (

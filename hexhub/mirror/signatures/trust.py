@@ -58,13 +58,15 @@ class Trust:
         """Whether the setting applies, and every member supports it."""
         return self.accepts_tls and self._members_support_tls()
 
-    def admit(self, body: bytes, *, over_tls: bool) -> tuple[bytes, FileAdmission]:
+    def admit(
+        self, body: bytes, *, over_tls: bool, size_max: int = verification.PAYLOAD_SIZE_MAX
+    ) -> tuple[bytes, FileAdmission]:
         """Verify a new file, and return its payload. Raises BadUpstreamResponse.
 
         `over_tls` states that it came from the upstream's own host over HTTPS.
         """
         try:
-            payload = envelope.unseal(body, self._key, size_max=verification.PAYLOAD_SIZE_MAX)
+            payload = envelope.unseal(body, self._key, size_max=size_max)
         except envelope.BadSignature:
             if not (over_tls and self.admits_tls):
                 raise self.failure() from None
