@@ -187,7 +187,7 @@ class Config:
     alternate_urls: tuple[str, ...] = _setting(
         v.base_urls,
         (),
-        "Other base URLs at which clients are set up to use this node, such as a replica pool's",
+        "Other base URLs at which clients are set up to use this node, such as a replica pool's or a former one",
         scope="node",
         bare=False,
     )

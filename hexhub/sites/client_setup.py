@@ -5,6 +5,8 @@ Saved copies of the script keep requesting the profile, so its keys are a releas
 
 from __future__ import annotations
 
+from itertools import islice
+
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError, View
@@ -16,9 +18,11 @@ from hexhub.http import auth, negotiation, responses
 from hexhub.http.call import Call
 from hexhub.http.client_url import client_url
 from hexhub.http.routes import Access, Handler, Routes
-from hexhub.schema import PUBLIC
+from hexhub.hub import Hub
+from hexhub.schema import PUBLIC, Package
 from hexhub.snippets import setup_script
 
+SAMPLES_MAX = 2
 ANYONE = Access("anyone")
 READER = Access("who may fetch from the repository")
 
@@ -38,7 +42,10 @@ async def script(call: Call) -> StreamResponse:
     """Serve the script. It contains only the hub's URL and public key."""
     return Response(
         text=setup_script.render(
-            call.hub.url, call.hub.keys.public_key_pem.decode(), client_url(call)
+            call.hub.url,
+            call.hub.keys.public_key_pem.decode(),
+            client_url(call),
+            call.hub.alternate_urls,
         ),
         headers={"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"},
     )
@@ -62,6 +69,7 @@ async def profile(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         organizations = _organizations(view, actor)
         packages = permissions.fetchable_packages(view, actor)
+        samples = _sample_packages(hub, view)
         vendors = [
             {
                 "name": row.name,
@@ -82,6 +90,8 @@ async def profile(call: Call) -> StreamResponse:
             "packages": packages,
             "vendors": vendors,
             "reads_api": not actor.anonymous and permissions.allows(actor, "api", "read"),
+            "is_read_only": _is_read_only(actor),
+            "sample_packages": samples,
             "expires_at": int(expiry.timestamp()) if expiry else None,
             "key_description": _describe_key(actor),
         },
@@ -93,6 +103,26 @@ def _organizations(view: View, actor: Actor) -> list[str]:
     return [
         name for name in names if name != PUBLIC and permissions.may_fetch(view, actor, name, None)
     ]
+
+
+def _sample_packages(hub: Hub, view: View) -> list[str]:
+    """Return public packages with which a client can test its setup, even without the upstream."""
+    hosted = [row.name for row in islice(view.scan(Package, PUBLIC), SAMPLES_MAX)]
+    rows = islice(hub.mirror.cached.scan(view, "packages/"), SAMPLES_MAX) if hub.mirror else ()
+    paths = (row.path.partition("/") for row in rows)
+    return hosted + [name for folder, _, name in paths if folder == "packages"]
+
+
+def _is_read_only(actor: Actor) -> bool:
+    """Whether the credential is a key that can only fetch packages and read the API."""
+    return (
+        actor.key is not None
+        and not actor.is_job
+        and all(
+            each.domain in ("repository", "repositories") or each.resource == "read"
+            for each in actor.key.permissions
+        )
+    )
 
 
 def _describe_key(actor: Actor) -> str:

@@ -17,10 +17,13 @@ ON_TAG = 'name: Publish\non:\n  push:\n    tags: ["v*"]\n'
 CHECKOUT = "- uses: actions/checkout@v4\n"
 SETUP_BEAM = """\
 - uses: erlef/setup-beam@v1
+  env:
+    HUB_PROFILE: "off"
   with:
     otp-version: "27"
     elixir-version: "1.18"
 """
+"""The action runs mix in the project before the setup, which the selector of 0.6.0 would stop."""
 SECRET_ENV = "  env:\n    HUB_KEY: ${{ secrets.HUB_KEY }}\n"
 GITLAB_PUBLISH = f"publish:\n  image: {IMAGE}\n  rules:\n    - if: $CI_COMMIT_TAG\n"
 

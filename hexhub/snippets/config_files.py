@@ -32,9 +32,33 @@ def rebar3_selector(target: Target) -> str:
     return setup_script.render_file(setup_script.REBAR3_SELECTOR, target.url)
 
 
-def mix_api_url(target: Target) -> str:
-    """The project option that prevents publishing to hex.pm, even without a selector."""
-    return f'hex: [api_url: "{target.url}/api"],'
+def mix_options(target: Target) -> str:
+    """The project options beside a selector. Alone, `api_url` would apply to a hex.pm sign-in."""
+    return (
+        f'hex: [api_url: "{target.url}/api"],\naliases: ["deps.get": ["loadconfig", "deps.get"]],'
+    )
+
+
+def mix_publish_guard(target: Target) -> str:
+    """The project option that prevents publishing to hex.pm in a project without a selector."""
+    return f"""\
+aliases: [
+  "hex.publish": [
+    fn _ ->
+      if System.get_env("HEX_API_URL", "https://hex.pm") =~ "//hex.pm" do
+        Mix.raise("Publish with the command on {target.url}/setup")
+      end
+    end,
+    "hex.publish"
+  ]
+],"""
+
+
+def mix_package(target: Target) -> str:
+    """The project option that makes every release private, even without `--organization`."""
+    return (
+        f'package: [organization: "{target.repository}", licenses: ["Apache-2.0"], links: %{{}}],'
+    )
 
 
 def gleam_dependency(target: Target) -> str:

@@ -20,6 +20,7 @@ KEY = '"$HUB_KEY"'
 IMAGE_SCRIPT = "/var/tmp/hexhub-setup"
 IMAGE_PROFILE = "/var/tmp/hexhub"
 """Writable by any user. ENV cannot refer to the home directory."""
+MIX_IMAGE_FETCH = "mix deps.get ${MIX_ENV:+--only $MIX_ENV}"
 GLEAM_KEY_FILE = "~/.hexhub-git-key"
 
 
@@ -49,18 +50,17 @@ def mix(target: Target) -> Recipe:
         return _private_repositories(target)
     # rebar3 downloads a dependency's plugins while compiling it, which then needs the key.
     with_key = [] if target.anonymous_read else ["mix deps.compile"]
-    return _with_profile(target, "mix deps.get", with_key)
+    return _with_profile(target, "mix deps.get", [MIX_IMAGE_FETCH, *with_key])
 
 
 def rebar3(target: Target) -> Recipe:
     """Return the steps for rebar3 3.19 to 3.28."""
-    return _with_profile(target, "rebar3 get-deps")
+    return _with_profile(target, "rebar3 get-deps", ["rebar3 get-deps"])
 
 
-def _with_profile(target: Target, fetch: str, with_key: Sequence[str] = ()) -> Recipe:
+def _with_profile(target: Target, fetch: str, fetch_in_image: Sequence[str]) -> Recipe:
     saved, in_image = saved_script(target), f"escript {IMAGE_PROFILE}/hexhub-setup"
     arguments = _unattended_arguments(target)
-    fetch_in_image = [fetch, *with_key]
     if target.has_sources:
         fetch_in_image = [f"{in_image} run {each}" for each in fetch_in_image]
         fetch = f"{saved} run {fetch}"
@@ -135,13 +135,14 @@ def _private_repositories(target: Target) -> Recipe:
         # The libraries download what the hub lacks, as they would without it.
         *download, run = install_downloads(target)
         fetch += [*download, f"{{ {run} || echo 'The build will download the missing files.'; }}"]
+    in_image = [MIX_IMAGE_FETCH if step == "mix deps.get" else step for step in fetch]
     return Recipe(
         laptop=_add_repositories(target, target.read_key),
         undo=[f"mix hex.repo remove {name}" for name in _private_names(target)],
         project=[f"export HUB_KEY={target.read_key}", *fetch],
         job=[*install, *add, *fetch],
         image=install,
-        image_fetch=['export HEX_HOME="$(mktemp -d)"', *add, *fetch, 'rm -r "$HEX_HOME"'],
+        image_fetch=['export HEX_HOME="$(mktemp -d)"', *add, *in_image, 'rm -r "$HEX_HOME"'],
     )
 
 

@@ -289,7 +289,7 @@ def fetching_setups(lab):
             else:
                 lab.sign_in(machine, text)
             if hex_sign_in:  # as the manual describes it for publishing
-                lab.sign_in(machine, "mix hex.config api_key --delete && mix hex.user auth")
+                lab.sign_in(machine, "mix hex.user auth")
             return Build(machine, "mix deps.get", packages, uses_key=not hex_sign_in)
 
         return configure

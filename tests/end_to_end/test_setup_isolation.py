@@ -14,7 +14,6 @@ from tests.end_to_end.used_laptop import (
     PERSONAL,
     SAVED,
     SECOND,
-    STRAY,
     Laptop,
     running_world,
 )
@@ -39,8 +38,14 @@ def laptop(world, tmp_path):
 def commit_selectors(laptop):
     """Give the work project the lines on /setup, as a teammate's commit does."""
     for tool, file in (("mix", "config/config.exs"), ("rebar3", "rebar.config.script")):
-        laptop.write(f"work/{file}", laptop.world.block(f"{tool}, Laptop, Select") + "\n")
+        laptop.write(
+            f"work/{file}",
+            laptop.world.block(f"{tool}, Laptop, Select the hub in a project: Select") + "\n",
+        )
     laptop.write("work/rebar.config", "{deps, [erl_core, erl_open]}.\n" + selector("acme"))
+    pin = laptop.world.block("mix, Laptop, Select the hub in a project: Add").splitlines()[0]
+    if pin not in (laptop.home / "work/mix.exs").read_text():
+        replace_in(laptop.home / "work/mix.exs", "app: :work,", f"app: :work, {pin}")
 
 
 def test_a_successful_repeated_and_undone_setup(world, laptop):
@@ -149,7 +154,10 @@ def test_the_browser_issues_a_key_that_signing_out_revokes(world, laptop):
     assert laptop.stored_key() == key
     laptop.assert_uses(HUB)
     assert "1.0.0" in laptop.run("mix hex.info ex_core --organization acme")
-    refused = laptop.try_run("mix deps.get && mix hex.publish package --organization acme --yes")
+    variables = f"export HEX_API_URL=https://{HUB}/api HEX_API_KEY={key}"
+    refused = laptop.try_run(
+        f"{variables}; mix deps.get && mix hex.publish package --organization acme --yes"
+    )
     assert (refused.code, laptop.contacted) == (1, {HUB})
     assert "not authorized" in refused.text
 
@@ -216,8 +224,7 @@ def test_a_whole_machine_includes_the_rebar3_that_mix_starts(world, laptop):
 
 def test_a_later_github_step_uses_a_profile_in_another_directory(world, laptop):
     commit_selectors(laptop)
-    for name in STRAY:
-        del laptop.environment[name]
+    laptop.without_stray_variables()
     setup = world.block("mix, CI: Run").partition("--machine")[0]
     laptop.run(
         f"rm -r ~/.config; export HUB_KEY={world.key()} GITHUB_ENV=~/job\n{setup} --machine --dir ~/p"
@@ -235,7 +242,7 @@ def test_a_selector_has_no_effect_in_a_dependency(world, laptop):
         ("ex_carrier", mix_project, "mix", "config/config.exs"),
         ("erl_carrier", rebar3_project, "rebar3", "rebar.config.script"),
     ):
-        lines = world.block(f"{tool}, Laptop, Select") + "\n"
+        lines = world.block(f"{tool}, Laptop, Select the hub in a project: Select") + "\n"
         body = tarball(
             name, "1.0.0", project(name, "1.0.0") | {file: lines.encode()}, build_tools=[tool]
         )
@@ -415,8 +422,7 @@ def test_the_status_finds_a_private_package_wherever_rebar3_declares_it(laptop):
 def install_0_5_0(laptop, host):
     """Its manual required removing the variables and rebar3's sign-in."""
     laptop.enter("open_source").run("rm ~/.config/rebar3/hex.config")
-    for name in STRAY:
-        del laptop.environment[name]
+    laptop.without_stray_variables()
     laptop.run("\n".join(laptop.world.block_of_0_5_0(f"{tool}-laptop", host) for tool in FETCH))
     laptop.enter("work")
 

@@ -31,14 +31,16 @@ def machine(home, tmp_path):
 
 def test_an_umbrella_and_its_children_select_the_profile_and_stay_formatted(node, machine):
     machine.run("mix new . --umbrella --module Shop && cd apps && mix new child")
-    machine.run(f"{SETUP} <<< n && ! grep -r {node.url} .")
+    assert machine.try_run(f"{SETUP} <<< n").code == 1
+    machine.run(f"! grep -r {node.url} .")
 
     machine.run(f"{SETUP} <<< y && mix format --check-formatted")
 
     machine.directory /= "apps/child"
     assert "This project selects the profile" in machine.run(SETUP)
     assert f"{node.url}/repos/zeta" in machine.run("mix hex.repo list")
-    assert f"{node.url}/api" in machine.run("HUB_PROFILE=off mix hex.config api_url")
+    assert ".invalid" in machine.run("HUB_PROFILE=off mix hex.config api_url")
+    assert f"{node.url}/api" in machine.run("echo [] > ../../config/config.exs; mix hex.config")
 
 
 def test_a_language_server_that_started_hex_first_uses_the_profile(node, machine):
@@ -51,11 +53,11 @@ def test_a_language_server_that_started_hex_first_uses_the_profile(node, machine
     assert f"{node.url}/repo" in machine.run(f"elixir -e '{code}'")
 
 
-def test_existing_hex_options_are_left_to_the_user(machine):
-    source = 'defmodule A do\n  def project, do: [app: :a, hex: [cooldown: "7d"]]\nend\n'
+def test_existing_hex_options_still_apply(machine):
+    source = "defmodule A do\nuse Mix.Project\ndef project, do: [hex: [http_timeout: 77]]\nend\n"
     (machine.directory / "mix.exs").write_text(source)
-    assert "mix.exs was not changed" in machine.run(f"{SETUP} --yes")
-    assert (machine.directory / "mix.exs").read_text() == source
+    assert "Updated mix.exs" in machine.run(f"{SETUP} --yes")
+    assert "77" in machine.run("mix hex.config http_timeout")
 
 
 @pytest.mark.parametrize(
@@ -76,8 +78,8 @@ def test_rebar3_retains_its_configuration_and_script(machine, before, after):
 
     assert "hexpm:ORGANIZATION" in machine.run(f"{SETUP} --yes")
     assert config.read_bytes() == before
-    printed = machine.run(f"{SETUP} acme --yes")
+    output = machine.try_run(f"{SETUP} acme --yes")
 
     assert config.read_bytes() == after
-    assert ("rebar.config was not changed" in printed) == (before == after)
+    assert ("rebar.config was not changed" in output.text) == (before == after) == output.code
     assert "/.hexhub/" in machine.run("rebar3 version")

@@ -75,17 +75,39 @@ class World:
                 node.must_publish(body, self.key(host, "api"), "acme")
         add_namesakes(self.registry)
         servers = {host: forward_to(node) for host, node in self.hubs.items()}
+        servers["new.test"] = self._renamed_hub
         network = Network(folder, servers | dict.fromkeys(HEXPM, self._hexpm))
         self.network = stack.enter_context(network.serve())
         self.browser = Person(self.hubs[HUB])
         self.browser.sign_in("mara", PASSWORD)
         self.page = self.browser.get("/setup").body.decode()
 
+    @contextmanager
+    def restarted(self, **settings):
+        """Run the first hub with other settings."""
+        node, page = self.hubs[HUB], self.page
+        original = node.environment
+        try:
+            node.environment = original | settings
+            node.stop()
+            node.restart()
+            self.page = self.browser.get("/setup").body.decode()
+            yield
+        finally:
+            node.environment, self.page = original, page
+            node.stop()
+            node.restart()
+
+    def _renamed_hub(self, request):
+        request.host = HUB  # for the check of credentials; the Host header is unchanged
+        return self.network.servers[HUB](request)
+
     def _hexpm(self, request):
         if request.host == "repo.hex.pm":
             status, _, body = self.registry.respond(request.path.partition("?")[0], None)
             return status, {"etag": f'"{hash(body)}"'}, body
         token = {"access_token": PERSONAL, "token_type": "bearer", "expires_in": 1800}
+        token["refresh_token"] = PERSONAL
         status = 200 if request.path.endswith("/oauth/token") else 404
         headers = {"content-type": "application/vnd.hex+erlang"}
         return status, headers, negotiation.encode(token, negotiation.ERLANG)
@@ -101,6 +123,12 @@ class World:
     def block(self, label, host=HUB):
         text = setup_page.without_installation(setup_page.block(self.page, label))
         return text.replace(HUB, host)
+
+    def script_of_0_6_0(self):
+        values = f"https://{HUB}", self.hubs[HUB].public_key()
+        code = f"from hexhub.snippets.setup_script import render; print(end=render(*{values!r}))"
+        folder = releases.check_out(releases.V0_6_0)
+        return subprocess.check_output([sys.executable, "-c", code], cwd=folder, text=True)
 
     def block_of_0_5_0(self, name, host=HUB):
         node = self.hubs[host]
@@ -165,6 +193,23 @@ class Laptop(Machine):
         self.directory = write_project(self.home, name, "1.0.0", f'[{mix} {{:ex_open, "~> 1.0"}}]')
         self.write(f"{name}/rebar.config", f"{{deps, [{erlang} erl_open]}}.\n")
 
+    def check_out(self, name, deps, options=None, selector=None):
+        """Enter a mix project in which a teammate has committed the lines on /setup."""
+        if options is None:
+            label = "mix, Laptop, Select the hub in a project"
+            options, selector = (self.world.block(f"{label}: {each}") for each in ("Add", "Select"))
+        self.directory = write_project(self.home, name, "1.0.0", f"[{deps}]")
+        setup_page.commit_lines(self.directory, options, selector)
+
+    def without_stray_variables(self):
+        for name in STRAY:
+            del self.environment[name]
+        return self
+
+    def expire_sign_in(self):
+        """Also remove the API key, which Hex would prefer."""
+        self.run("sed -i '1d; s/4102444800/1000/' ~/.hex/hex.config")
+
     def enter(self, project):
         self.directory = self.home / project
         return self
@@ -213,7 +258,9 @@ class Laptop(Machine):
         with Started(
             command, cwd=self.directory, env=self.environment, text=True, **pipes
         ) as process:
-            url = next(line for line in process.stdout if "user_code=" in line).strip()
+            url = next(
+                word for line in process.stdout for word in line.split() if "user_code=" in word
+            )
             consent = browser.submit(browser.get(url), "/oauth/device")
             browser.submit(consent, "/oauth/device/authorize", decision=decision)
             printed, _ = process.communicate(timeout=COMMAND_S)

@@ -3,6 +3,9 @@
 import html
 import re
 
+from hexhub.snippets import profile_name
+from tests.upgrade import releases
+
 BLOCK = re.compile(r'<pre[^>]*aria-label="([^"]*)"[^>]*>(.*?)</pre>', re.DOTALL)
 
 
@@ -49,3 +52,19 @@ def without_installation(script):
     """The script without the steps that would download Hex, rebar3 or a system package."""
     script = re.sub(r"(HEX_MIRROR=\S+ )?mix local\.\w+ --force --if-missing", "true", script)
     return re.sub(r"(?m)^apt-get .*\n", "", with_options(script, "--no-install"))
+
+
+def selector_of_0_6_0(url):
+    file = releases.check_out(releases.V0_6_0) / "hexhub/snippets/setup_script/selector.exs"
+    return file.read_text().replace("@NAME@", profile_name(url)).replace("@PUBLIC_URL@", url)
+
+
+def commit_lines(project, options, selector):
+    """Add a selector and options to a project of `write_project`, and merge their aliases."""
+    file, own = project / "mix.exs", "aliases: [docs: &docs/1"
+    merged = (
+        options.replace("aliases: [", f"{own}, ") if "aliases" in options else f"{options} {own}]"
+    )
+    file.write_text(file.read_text().replace(f"{own}]", merged))
+    (project / "config").mkdir()
+    (project / "config/config.exs").write_text(f"import Config\n\n{selector}\n")

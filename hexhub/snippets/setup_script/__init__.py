@@ -8,6 +8,7 @@ them, or copies them into the profile or a project.
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from functools import cache
 from importlib.resources import files
 from textwrap import indent
@@ -15,12 +16,18 @@ from textwrap import indent
 from hexhub.domain.auth import oauth_clients
 from hexhub.formats.git import git_names
 
-SECTIONS = ("main", "hub", "http", "profile", "project", "edits", "tools", "old_setup", "common")
+SECTIONS = (
+    *("main", "hub", "http", "profile", "machine", "authorities", "project", "project_checks"),
+    *("edits", "fetch_check", "tools", "programs", "old_setup", "common"),
+)
+NEWEST_HEX, NEWEST_REBAR3 = "2.6.0", "3.28.0"
+"""The newest clients that are known to accept the hub's RSA key for `hexpm`."""
 COMMANDS = frozenset({"setup", "login", "status", "run", "logout", "undo", "help"})
 """The commands that could also be the name of an organization."""
 MIX_SELECTOR, REBAR3_SELECTOR = "selector.exs", "selector.script"
 EMBEDDED = (
-    *("select.script", "select.exs", "rebar.config.script", "config_path.exs"),
+    *("select.script", "select.exs", "rebar.config.script", "cacerts.script"),
+    *("config_path.exs", "mix_edits.exs", "fetch_check.exs"),
     *(MIX_SELECTOR, REBAR3_SELECTOR),
 )
 STRAY_VARIABLES = (
@@ -35,27 +42,40 @@ def profile_name(url: str) -> str:
     return re.sub(r"[^a-z0-9.-]", "_", url.partition("://")[2].lower())
 
 
-def render(url: str, public_key: str, client_url: str | None = None) -> str:
-    """Return the script for a hub. Its profile sends requests to `client_url`, if given."""
-    sections = [render_file(f"{name}.erl", url, client_url) for name in SECTIONS]
+def render(
+    url: str, public_key: str, client_url: str | None = None, alternate_urls: Sequence[str] = ()
+) -> str:
+    """Return the script for a hub. Its profile sends requests to `client_url`, if given.
+
+    The profile also serves projects that name one of `alternate_urls`, such as a former host name.
+    """
+    sections = [render_file(f"{name}.erl", url, client_url, alternate_urls) for name in SECTIONS]
     embedded = [
-        f"%%% FILE {name}\n" + indent(render_file(name, url, client_url), "%| ", lambda _: True)
+        f"%%% FILE {name}\n"
+        + indent(render_file(name, url, client_url, alternate_urls), "%| ", lambda _: True)
         for name in EMBEDDED
     ]
     return "\n".join([*sections, *embedded, "%%% END\n"]).replace("@PUBLIC_KEY@", public_key)
 
 
-def render_file(name: str, url: str, client_url: str | None = None) -> str:
+def render_file(
+    name: str, url: str, client_url: str | None = None, alternate_urls: Sequence[str] = ()
+) -> str:
     """Return one source file with a hub's values."""
+    urls = dict.fromkeys([url, client_url or url, *alternate_urls])
     values = {
         "URL": _escape(client_url or url),
         "PUBLIC_URL": _escape(url),
         "NAME": profile_name(url),
+        "URLS": _escape(" ".join(urls)),
+        "NAMES": " ".join(dict.fromkeys(map(profile_name, urls))),
+        "NEWEST_HEX": NEWEST_HEX,
+        "NEWEST_REBAR3": NEWEST_REBAR3,
         "CLIENT_ID": oauth_clients.SETUP.client_id,
         "GIT_LOGIN": git_names.NETRC_LOGIN,
         "STRAY_VARIABLES": " ".join(STRAY_VARIABLES),
     }
-    return re.sub(r"@([A-Z_]+)@", lambda match: values.get(match[1], match[0]), _read(name))
+    return re.sub(r"@([A-Z0-9_]+)@", lambda match: values.get(match[1], match[0]), _read(name))
 
 
 def _escape(url: str) -> str:

@@ -111,7 +111,7 @@ quote(Text) ->
 shell_path(File) ->
     case string:prefix(File, default_directory() ++ "/") of
         nomatch -> quote(File);
-        Name -> "~/.hexhub/" ?NAME "/" ++ Name
+        Name -> ["~/.hexhub/", filename:basename(default_directory()), "/", Name]
     end.
 
 confirm(_, #{"--yes" := _}) ->

@@ -1,4 +1,5 @@
 # Prints the config_path of mix.exs, and whether it is the same in every environment.
+File.cd!(hd(System.argv()))
 Mix.start()
 Code.require_file("mix.exs")
 

@@ -1,8 +1,14 @@
 %%% The lines that select the profile in a project
+%%%
+%%% An edit has a `file`, the `lines` to display, and the file's new `content`, which is `manual` if no
+%%% safe position was found. Its `kind` is `required`, `recommended` or `organization`.
 
--define(PIN, "hex: [api_url: \"" ?PUBLIC_URL "/api\"],").
-
-offer_selectors(Names, #{organizations := Organizations}, Options) ->
+offer_selectors([], Names, Dir, _, _) ->
+    print("~nNext, run this in each project that does not select the hub yet:~n~n  ~ts~n",
+          [lists:join(" ", [saved_command(Dir), "setup" | Names])]);
+offer_selectors(Projects, Names, Dir, #{organizations := Organizations} = Profile, Options) ->
+    [fail("The profile was saved, but this project was not changed. ~ts", [Problem])
+     || Problem <- other_hub_problems(Projects) ++ variable_path_problems(Projects)],
     %% Any user can add you to an organization, so several are never listed by default.
     Listed =
         case {Names, Organizations} of
@@ -10,30 +16,33 @@ offer_selectors(Names, #{organizations := Organizations}, Options) ->
             {[], _} -> Organizations;
             _ -> Names
         end,
-    Projects = projects(),
-    case {Projects, selects_other_hub(Projects)} of
-        {[], _} ->
-            print("~nNext, run this in each project that does not select the hub yet:~n~n  ~ts~n",
-                  [lists:join(" ", [saved_command(default_directory()), "setup" | Names])]);
-        {_, true} ->
-            print("This project selects another hub, and was not changed.", []);
-        {_, false} ->
-            [fail("This project was not changed. ~ts", [Problem]) || Problem <- variable_path_problems(Projects)],
-            offer_edits(lists:uniq(lists:append([edits(Project, Listed) || Project <- Projects])), Options)
-    end.
+    All = mix_edits([Project || #{tool := mix} = Project <- Projects], Listed, Dir, Profile) ++
+        [Edit || #{tool := rebar3} = Project <- Projects, Edit <- rebar3_edits(Project, Listed)],
+    {Private, Edits} = lists:partition(fun(#{kind := Kind}) -> Kind == organization end, All),
+    Edits == [] andalso print("This project selects the profile.", []),
+    Remaining = offer_edits(Edits, "Add these lines to this project?", Options),
+    %% The content of these edits includes the earlier ones.
+    lists:any(fun(#{content := Content}) -> Content /= manual end, Remaining) orelse
+        offer_edits(Private, "Always publish to this organization, and never publicly?", Options),
+    Required = lists:uniq([File || #{kind := required, file := File} <- Remaining]),
+    Required == [] orelse is_machine_wide(Dir) orelse
+        fail("The profile was saved, but the setup is incomplete. Add the lines above to ~ts, and run it again.",
+             [lists:join(", ", Required)]).
 
-offer_edits([], _) ->
-    print("This project selects the profile.", []);
-offer_edits(Edits, Options) ->
+%% Returns the edits that were not applied.
+offer_edits(Edits, Question, Options) ->
     [print("~n~ts needs:~n~n~ts", [File, re:replace(string:trim(Lines), "(?m)^(?=.)", "  ", [global])])
-     || {File, Lines, _} <- Edits],
-    Automatic = [{File, Content} || {File, _, Content} <- Edits, Content /= manual],
-    Accepted = Automatic /= [] andalso confirm("Add these lines to this project?", Options),
-    [write(File, with_line_endings(read(File), Content)) || Accepted, {File, Content} <- Automatic],
-    [case Accepted andalso Content /= manual of
-         true -> print("Updated ~ts. Commit it.", [File]);
-         false -> print("~ts was not changed. Add its lines before using the hub in this project.", [File])
-     end || {File, _, Content} <- Edits].
+     || #{file := File, lines := Lines} <- Edits],
+    Automatic = [Edit || #{content := Content} = Edit <- Edits, Content /= manual],
+    Applied = [Edit || Automatic /= [], confirm(Question, Options), Edit <- Automatic],
+    [write(File, with_line_endings(read(File), Content)) || #{file := File, content := Content} <- Applied],
+    Updated = lists:uniq([File || #{file := File} <- Applied]),
+    [print("Updated ~ts. Commit it.", [File]) || File <- Updated],
+    [print("~ts still needs: ~ts", [File, lists:last(string:lexemes(Lines, "\n"))])
+     || #{file := File, lines := Lines} <- Edits -- Applied, lists:member(File, Updated)],
+    [print("~ts was not changed. Add its lines yourself.", [File])
+     || File <- lists:uniq([File || #{file := File} <- Edits]) -- Updated],
+    Edits -- Applied.
 
 with_line_endings(Original, Content) ->
     case matches(Original, "\r\n") of
@@ -41,44 +50,124 @@ with_line_endings(Original, Content) ->
         false -> Content
     end.
 
-%% Each edit is {File, Lines, NewContent}, with `manual` where the position is uncertain.
-edits(#{tool := mix, file := File, selector := Config} = Project, _) ->
-    Selector = embedded("selector.exs"),
-    Current = case read(Config) of <<>> -> "import Config"; Text -> trim_end(Text) end,
-    IsPinned = matches(code(File), "api_url:\\s*\"\\Q" ?PUBLIC_URL "/api\\E"),
-    [{Config, Selector, [Current, "\n\n", Selector]} || not has_selector(Project)] ++
-        [{File, "# In the project function\n" ?PIN, pin_api_url(read(File))} || not IsPinned];
-edits(#{tool := rebar3, file := File, selector := Script} = Project, Names) ->
-    Selector = embedded("selector.script"),
-    [{Script, Selector, [Selector, read(Script)]} || not has_selector(Project)] ++
-        [organizations_edit(File, Names) || Names /= [], not lists_organization(File, Names)].
+edit(Kind, File, Lines, Content) ->
+    #{kind => Kind, file => File, lines => iolist_to_binary(Lines), content => Content}.
 
-pin_api_url(Source) ->
-    Start = "(\\bdef project(?:\\(\\))?(?: do|,\\s*do:)\\s*\\[)(\\s*)(?=\\w+:)",
-    case matches(Source, Start) andalso not matches(Source, "\\bhex:\\s+[^:\"\\s]") of
-        true -> re:replace(Source, Start, "\\1\\2" ?PIN "\\2");
-        false -> manual
+%%% mix. mix_edits.exs checks and formats each edit.
+
+mix_edits([], _, _, _) ->
+    [];
+mix_edits(Projects, Names, Dir, Profile) ->
+    Selectors = [{Project, Edit} || Project <- lists:uniq(fun(#{selector := File}) -> File end, Projects),
+                                    Edit <- mix_selector_edits(Project)],
+    Options = [{Project, mix_options(Project, Names)} || Project <- Projects],
+    Requests =
+        [{selector, utf8(File), utf8(Config), [iolist_to_binary(Text) || Text <- Candidates]}
+         || {#{file := File, selector := Config}, #{content := Candidates}} <- Selectors] ++
+        [{options, utf8(File), [{Keys, utf8(Code)} || {_, Keys, Code} <- List]} || {#{file := File}, List} <- Options],
+    {Contents, Sources} = lists:split(length(Selectors), plan_mix_edits(Requests, Dir, Profile)),
+    Edits = [Edit#{content := Content} || {{_, Edit}, Content} <- lists:zip(Selectors, Contents)],
+    %% Without a selector, `api_url` would apply to the user's hex.pm sign-in.
+    Edits ++ [option_edit(File, Option, Source)
+              || [Edit || #{kind := required, content := manual} = Edit <- Edits] == [],
+                 {{#{file := File}, List}, Steps} <- lists:zip(Options, Sources),
+                 {Option, Source} <- lists:zip(List, Steps), Source /= unneeded].
+
+plan_mix_edits(Requests, Dir, Profile) ->
+    Elixir = os:find_executable("elixir"),
+    Elixir /= false orelse fail("The profile was saved, but elixir is not in PATH. Install it, and run the setup again.", []),
+    with_files(Dir, [{"edits.exs", embedded("mix_edits.exs")}, {"input", term_to_binary(Requests)}], fun(Work) ->
+        Output = capture([Elixir, path(Work, "edits.exs")], [{"HUB_PROFILE", "off"} | selection(Dir)]),
+        case read(path(Work, "result")) of
+            <<>> -> fail("The profile was saved, but Elixir cannot load this project:~ts", [excerpt(Output, Profile)]);
+            Result -> binary_to_term(Result)
+        end
+    end).
+
+%% Until it is planned, the content is a list of candidates.
+mix_selector_edits(#{selector := File} = Project) ->
+    Selector = embedded("selector.exs"),
+    Current = case read(File) of <<>> -> "import Config"; Text -> trim_end(Text) end,
+    case has_selector(Project) of
+        %% A file that returns a keyword list must end with it.
+        false -> [edit(required, File, Selector, [[Current, "\n\n", Selector], [Selector, "\n", Current, "\n"]])];
+        true -> [upgrade_selector(File, Selector) || has_old_selector(Project)]
     end.
 
+%% Only the differing lines change, because a formatter may have wrapped or moved the others.
+%% They also retain a former host name, which is the only one that a teammate's profile may have.
+upgrade_selector(File, Selector) ->
+    [Variable, Off, Tasks] = Lines =
+        [string:trim(Line) || Line <- string:lexemes(Selector, "\n"), matches(Line, "no_api|System.argv")],
+    Pattern = "\\n\\s*\\n(cond do\\s+)System.get_env\\(\"HUB_PROFILE\"\\) == \"off\" ->\\s+:ok"
+              "((?s).*?)(?=true ->\\s+Mix.raise\\(\\s*\"Set up this machine)",
+    Source = re:replace(read(File), "\r\n", "\n", [global]),
+    Upgraded = re:replace(Source, Pattern, ["\n", Variable, "\n\n\\1", Off, "\\2", Tasks, "\n  "]),
+    edit(recommended, File, lists:join("\n", ["# In the selector, as on " ?PUBLIC_URL "/setup" | Lines]),
+         [Upgraded || matches(Source, Pattern)]).
+
+mix_options(#{file := File}, Names) ->
+    Organization = case Names of [Name] -> [Name]; [] -> []; _ -> ["ORGANIZATION"] end,
+    [{required, [hex, api_url], "\"" ?PUBLIC_URL "/api\""} || not pins_api_url(File)] ++
+        [{recommended, [aliases, 'deps.get'], "[\"loadconfig\", \"deps.get\"]"}] ++
+        [{organization, [package, organization], ["\"", Each, "\""]} || Each <- Organization].
+
+option_edit(File, {Kind, [Section, Key], Code}, Source) ->
+    Purpose = #{hex => "Prevents publishing to hex.pm", aliases => "Makes editors fetch from the hub",
+                package => "Prevents a public release"},
+    Lines = format("# ~ts. Merge it with any other ~p: option.~n~p: [~ts: ~ts],",
+                   [maps:get(Section, Purpose), Section, Section, string:replace(format("~p", [Key]), "'", "\"", all), Code]),
+    edit(Kind, File, Lines, case matches(Code, "\"ORGANIZATION\"") of true -> manual; false -> Source end).
+
+%%% rebar3
+
+rebar3_edits(#{file := File, selector := Script} = Project, Names) ->
+    [rebar3_selector_edit(Script) || not has_selector(Project)] ++
+        [organizations_edit(File, Names) || Names /= [], not lists_organization(File, Names)].
+
+rebar3_selector_edit(Script) ->
+    {Selector, Source} = {embedded("selector.script"), read(Script)},
+    %% A `coding` comment applies only in the first two lines.
+    {match, [{0, Size}]} = re:run(Source, "\\A(?:(?:%.*\\n|\\r?\\n)?%.*coding\\s*[:=].*\\n)?"),
+    {Header, Code} = split_binary(Source, Size),
+    Content = [Header, Selector, Code],
+    edit(required, Script, Selector, checked(Content, fun() -> tokens(Content) == tokens(Selector) ++ tokens(Source) end)).
+
 organizations_edit(File, unknown) ->
-    {File, Lines, _} = organizations_edit(File, [<<"ORGANIZATION">>]),
-    {File, ["%% To add this automatically, name the organizations in the setup command.\n", Lines], manual};
+    #{lines := Lines} = organizations_edit(File, [<<"ORGANIZATION">>]),
+    edit(recommended, File, ["%% To add this automatically, name the organizations in the setup command.\n", Lines], manual);
 organizations_edit(File, Names) ->
     Repos = ["{repos, [", lists:join(", ", [["#{name => <<\"hexpm:", Name, "\">>}"] || Name <- Names]), "]}"],
     Term = ["{hex, [", Repos, "]}.\n"],
-    Source = read(File),
-    Start = "(?m)^\\{hex,\\s*\\[",
+    {Source, Terms} = {read(File), terms(File)},
+    Hex = proplists:get_value(hex, Terms, []),
     %% rebar3 ignores a second `hex` term.
     Content =
-        case proplists:get_value(hex, terms(File)) of
-            undefined -> [trim_end(Source), "\n\n", Term];
-            Hex ->
-                case Hex /= [] andalso matches(Source, Start) andalso not lists:keymember(repos, 1, Hex) of
-                    true -> re:replace(Source, Start, ["&", Repos, ", "]);
-                    false -> manual
-                end
+        case lists:keymember(hex, 1, Terms) of
+            false -> [trim_end(Source), "\n\n", Term];
+            true -> re:replace(Source, "(?m)^\\{hex,\\s*\\[", ["&", Repos, [", " || Hex /= []]])
         end,
-    {File, Term, Content}.
+    Expected = lists:keystore(hex, 1, Terms, {hex, parse_terms([Repos, "."]) ++ Hex}),
+    %% A project that lists repositories has chosen them. The final checks report one that it lacks.
+    Kind = case rebar3_repositories(File) of [] -> required; _ -> recommended end,
+    edit(Kind, File, Term, checked(Content, fun() -> not lists:keymember(repos, 1, Hex) andalso parse_terms(Content) == Expected end)).
 
 lists_organization(File, unknown) -> rebar3_repositories(File) /= [];
 lists_organization(File, Names) -> Names -- rebar3_repositories(File) == [].
+
+checked(Content, IsCorrect) ->
+    try true = IsCorrect(), Content
+    catch error:_ -> manual
+    end.
+
+%% The tokens of a file's content, without their positions.
+tokens(Content) ->
+    Bytes = iolist_to_binary(Content),
+    Encoding = case epp:read_encoding_from_binary(Bytes) of none -> utf8; Declared -> Declared end,
+    {ok, Tokens, _} = erl_scan:string(unicode:characters_to_list(Bytes, Encoding)),
+    [setelement(2, Token, 0) || Token <- Tokens].
+
+parse_terms(Content) ->
+    Elements = [case Token of {dot, _} -> {',', 0}; _ -> Token end || Token <- lists:droplast(tokens(Content))],
+    {ok, Terms} = erl_parse:parse_term([{'[', 0}] ++ Elements ++ [{']', 0}, {dot, 0}]),
+    Terms.

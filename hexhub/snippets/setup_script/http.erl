@@ -1,48 +1,33 @@
 %%% HTTP requests. Redirects are never followed, so the API key reaches only the hub.
 
-%% Returns the certificates of the private authorities that it trusts.
 configure_http(#{authorities := Stored}) ->
     [element(1, application:ensure_all_started(App)) == ok orelse
          fail("Erlang's ~p application is missing. Install the package erlang-~p.", [App, App])
      || App <- [inets, ssl]],
     #{scheme := Scheme, host := Host} = uri_string:parse(?HUB),
-    {Tls, Private} = tls_options(Scheme, Stored),
-    put(http_options, [{ssl, Tls}, {autoredirect, false}, {connect_timeout, 10000}, {timeout, 180000}
-                       | configure_proxy(Scheme, Host)]),
-    Private.
+    put(tls_options, tls_options(Scheme, Stored)),
+    put(http_options, [{autoredirect, false}, {connect_timeout, 10000}, {timeout, 180000} | configure_proxy(Scheme, Host)]).
 
 tls_options("http", _) ->
     %% Unused, but without it Erlang fails on a system that has no certificates.
-    {[{verify, verify_none}], []};
+    [{verify, verify_none}];
 tls_options("https", Stored) ->
-    Given =
-        case network_setting(["HEX_CACERTS_PATH"], cacerts_path) of
-            "" -> [];
-            File ->
-                certificates(File) /= [] orelse
-                    fail("~ts contains no certificate. Set HEX_CACERTS_PATH to a PEM file.", [File]),
-                certificates(File)
-        end,
-    System = system_certificates(),
-    Private = lists:usort(Given ++ Stored) -- System,
-    Private ++ System /= [] orelse
+    Trusted = lists:usort(given_authorities() ++ Stored ++ system_certificates()),
+    Trusted /= [] orelse
         fail("This system has no CA certificates. Install ca-certificates, or set HEX_CACERTS_PATH.", []),
     Wildcards = [{match_fun, public_key:pkix_verify_hostname_match_fun(https)}],
-    {[{verify, verify_peer}, {cacerts, Private ++ System}, {customize_hostname_check, Wildcards}], Private}.
+    %% The default verdicts, with a copy of each valid certificate for verified_chain.
+    Verify = fun
+        (_, {bad_cert, _} = Reason, _) -> {fail, Reason};
+        (_, {extension, _}, Script) -> {unknown, Script};
+        (Certificate, Event, Script) when Event == valid; Event == valid_peer -> Script ! {verified, Certificate}, {valid, Script}
+    end,
+    [{verify, verify_peer}, {cacerts, Trusted}, {customize_hostname_check, Wildcards}, {verify_fun, {Verify, self()}}].
 
-certificates(File) ->
-    [Der || {'Certificate', Der, _} <- public_key:pem_decode(read(File))].
-
-system_certificates() ->
-    try [element(2, Certificate) || Certificate <- public_key:cacerts_get()]
-    catch error:_ -> []
+verified_chain() ->
+    receive {verified, Certificate} -> [Certificate | verified_chain()]
+    after 0 -> []
     end.
-
-certificate_bundle(Private) ->
-    encode_certificates(Private ++ system_certificates()).
-
-encode_certificates(Certificates) ->
-    public_key:pem_encode([{'Certificate', Der, not_encrypted} || Der <- Certificates]).
 
 configure_proxy(Scheme, Host) ->
     Name = Scheme ++ "_proxy",
@@ -78,11 +63,14 @@ successful_body(_, {200, Body}) -> Body;
 successful_body(Path, Response) -> fail("Cannot fetch ~ts~ts: ~ts", [?HUB, Path, describe_response(Response)]).
 
 request(Method, Path, Key, Body) ->
+    request(Method, Path, Key, Body, 10).
+
+request(Method, Path, Key, Body, Attempts) ->
     Headers = [{"user-agent", "hexhub-setup"}, {"accept", "application/vnd.hex+erlang, */*;q=0.5"},
                {"connection", "close"} | [{"authorization", binary_to_list(Key)} || Key /= nil]],
     case Body of
-        none -> send(Method, {?HUB ++ Path, Headers}, 10);
-        {Type, Content} -> send(Method, {?HUB ++ Path, Headers, Type, Content}, 10)
+        none -> send(Method, {?HUB ++ Path, Headers}, Attempts);
+        {Type, Content} -> send(Method, {?HUB ++ Path, Headers, Type, Content}, Attempts)
     end.
 
 %% The retries outlast an election, and reach another member during a rolling upgrade.
@@ -104,11 +92,11 @@ send(Method, Request, Attempts) ->
     end.
 
 send_once(Method, Request) ->
-    Send = fun(Family) ->
+    Send = fun(Family, Tls) ->
         ok = httpc:set_options([{ipfamily, Family}]),
         Options = [{body_format, binary}, {ipv6_host_with_brackets, true}],
         %% On a 503 with Retry-After, some versions of httpc retry without a limit.
-        case httpc:request(Method, Request, get(http_options), [{sync, false} | Options]) of
+        case httpc:request(Method, Request, [{ssl, Tls ++ get(tls_options)} | get(http_options)], [{sync, false} | Options]) of
             {ok, Id} ->
                 receive
                     {http, {Id, {error, _} = Failure}} -> Failure;
@@ -118,8 +106,10 @@ send_once(Method, Request) ->
             Failure -> Failure
         end
     end,
-    case Send(inet) of
-        {error, {failed_connect, [_, {inet, _, nxdomain}]}} -> Send(inet6);
+    case Send(inet, []) of
+        {error, {failed_connect, [_, {inet, _, Reason}]}} when Reason == nxdomain; Reason == enetunreach -> Send(inet6, []);
+        %% Erlang rejects TLS 1.3 without middlebox compatibility. Hex uses TLS 1.2.
+        {error, {failed_connect, [_, {_, _, {tls_alert, {unexpected_message, _}}}]}} -> Send(inet, [{versions, ['tlsv1.2']}]);
         Result -> Result
     end.
 

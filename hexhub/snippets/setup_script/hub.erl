@@ -1,7 +1,12 @@
 %%% Credentials, and the checks against the hub
 
 -define(CLIENT_ID, "@CLIENT_ID@").
+-define(SIGN_IN, ['$oauth_token', '$oauth_tokens', '$write_key', '$read_key', '$encrypted_key', encrypted_key]).
 -define(RENEWAL_SECONDS, (30 * 86400)).
+
+%% The public URL comes first. The others are former host names, and those of replicas.
+hub_urls() -> string:lexemes("@URLS@", " ").
+hub_names() -> string:lexemes("@NAMES@", " ").
 
 verify_public_key() ->
     string:trim(download("/public_key", nil)) == string:trim(?PUBLIC_KEY) orelse
@@ -64,6 +69,22 @@ oauth(Endpoint, Fields) ->
     Form = uri_string:compose_query([{"client_id", ?CLIENT_ID} | Fields]),
     request(post, "/api/oauth/" ++ Endpoint, nil, {"application/x-www-form-urlencoded", Form}).
 
+stored_sign_in(Dir) ->
+    maps:with(?SIGN_IN, maps:from_list(terms_or_empty(path(Dir, "hex.config")))).
+
+revoke_sign_in(#{'$oauth_token' := #{} = Fields}, Profile) ->
+    [try
+         configure_http(Profile),
+         Hash = string:lowercase(binary_to_list(binary:encode_hex(crypto:hash(sha256, Token)))),
+         successful_body("/api/oauth/revoke_by_hash", oauth("revoke_by_hash", [{"token_hash", Hash}]))
+     catch
+         throw:{failed, Message} ->
+             warn("The mix sign-in was not revoked. ~ts~nRevoke it at ~ts/dashboard/sessions.", [Message, ?HUB])
+     end || Token <- maps:values(maps:with([refresh_token, <<"refresh_token">>], Fields)), is_binary(Token)];
+revoke_sign_in(SignIn, _) ->
+    lists:any(fun(Value) -> is_binary(Value) end, maps:values(SignIn)) andalso
+        warn("The sign-in of an older Hex created API keys. Revoke them at ~ts/dashboard/keys.", [?HUB]).
+
 revoke_stored_key(Profile) ->
     revoke_if_issued(Profile, fun() -> configure_http(Profile) end).
 
@@ -111,7 +132,9 @@ package_names(Repository, Key) ->
             <<"hexpm">> -> "/repo/names";
             _ -> "/repo/repos/" ++ binary_to_list(Repository) ++ "/names"
         end,
-    Body = download(Path, Key),
+    signed_payload(Path, download(Path, Key)).
+
+signed_payload(Path, Body) ->
     try
         <<10, Signed/binary>> = zlib:gunzip(Body),
         {Payload, <<18, Rest/binary>>} = protobuf_field(Signed, 0, 0),

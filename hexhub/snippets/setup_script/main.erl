@@ -4,6 +4,7 @@
 %% It writes a profile to ~/.hexhub/@NAME@, which applies only where it is selected.
 %% It contacts only the hub, and changes your other configuration only with your consent.
 -mode(interpret).
+-export([main/1, start/1]).
 
 %% Requests go to HUB, which can be a read replica. Projects always name PUBLIC_URL.
 -define(HUB, "@URL@").
@@ -18,7 +19,7 @@ Commands:
   login [ORGANIZATION...]  The same, but always sign in through the browser.
   status                   Check the profile, and the project in this directory.
   run PROGRAM [ARG...]     Run a build command with the profile and the hub's allowed sources.
-  logout                   Remove the API key from the profile.
+  logout                   Remove the API key and mix's sign-in from the profile.
   undo                     Sign out, and delete the profile.
   remove-old-setup         Remove the global configuration of HexHub 0.5.0 or earlier.
 
@@ -27,6 +28,7 @@ Options:
   --public      Fetch only public packages, without an API key.
   --dir DIR     Store the profile in DIR. Select it with DIR/env.sh.
   --no-install  Do not install Hex or rebar3.
+  --no-check    Do not end the setup with a request by mix or rebar3.
   --yes         Accept every offered change.").
 
 main(Arguments) ->
@@ -36,17 +38,38 @@ main(Arguments) ->
     try
         list_to_integer(erlang:system_info(otp_release)) >= 25 orelse
             fail("This script requires Erlang/OTP 25 or later.", []),
-        {Words, Options} = parse_arguments(Arguments, [], #{}),
-        command(Words, profile_directory(Options), Options)
+        {ok, Forms} = epp:parse_file(escript:script_name(), []),
+        Functions = maps:from_list([{{Name, Arity}, {Line, Clauses}} || {function, Line, Name, Arity, Clauses} <- Forms]),
+        (interpreter(Functions))(start, [Arguments])
     catch
         throw:{failed, Message} ->
             warn("~ts", [Message]),
             halt(1);
-        Class:Reason ->
-            %% The complete reason could contain the API key.
-            warn("Unexpected ~p: ~ts. Report this to the hub's administrator.", [Class, atoms(Reason)]),
+        error:{crashed, Reason, Calls} ->
+            %% The complete reason, like an argument, could contain the API key.
+            Locations = [format("~n  in ~p/~b, defined in line ~p", Call) || Call <- lists:sublist(lists:reverse(Calls), 6)],
+            warn("Unexpected error: ~ts~ts~nReport this to the hub's administrator.", [atoms(Reason), Locations]),
             halt(1)
     end.
+
+%% Calls this script's functions, and records them in a crash. escript's own interpreter omits them
+%% from the stack trace, and compiling would delay every command by seconds.
+interpreter(Functions) ->
+    fun Call(Name, Arguments) ->
+        {Line, Clauses} = maps:get({Name, length(Arguments)}, Functions),
+        Location = [Name, length(Arguments), Line],
+        try
+            {Body, Bindings} = erl_eval:match_clause(Clauses, Arguments, erl_eval:new_bindings(), none),
+            element(2, erl_eval:exprs(Body, Bindings, {value, Call}))
+        catch
+            error:{crashed, Reason, Calls} -> error({crashed, Reason, [Location | Calls]});
+            Class:Reason when Class /= throw -> error({crashed, Reason, [Location]})
+        end
+    end.
+
+start(Arguments) ->
+    {Words, Options} = parse_arguments(Arguments, [], #{}),
+    command(Words, profile_directory(Options), Options).
 
 parse_arguments([], Words, Options) ->
     {lists:reverse(Words), Options};
@@ -57,7 +80,7 @@ parse_arguments(["--dir", [_ | _] = Dir | Rest], Words, Options) ->
 parse_arguments([Help | _], _, Options) when Help == "--help"; Help == "-h" ->
     {["help"], Options};
 parse_arguments(["-" ++ _ = Flag | Rest], Words, Options) ->
-    lists:member(Flag, ["--machine", "--public", "--no-install", "--yes"]) orelse usage_error(),
+    lists:member(Flag, ["--machine", "--public", "--no-install", "--no-check", "--yes"]) orelse usage_error(),
     parse_arguments(Rest, Words, Options#{Flag => true});
 parse_arguments([Word | Rest], Words, Options) ->
     parse_arguments(Rest, [Word | Words], Options).
@@ -90,13 +113,44 @@ setup(Arguments, Dir, Options) ->
     maps:get(public_key, Old) == ?PUBLIC_KEY orelse
         print("The hub's signing key has changed. Check its fingerprint with an administrator.", []),
     describe_profile(Dir, New),
+    [warn("This API key cannot fetch from ~ts, which the profile had. Its projects will fail. "
+          "To restore it, run: ~ts login", [Name, saved_command(Dir)])
+     || Name <- maps:get(organizations, Old) -- maps:get(organizations, New)],
     is_map_key("--no-install", Options) orelse install_tools(Dir, New),
-    offer_rebar3_authorities(New, Options),
-    print("Setup succeeded. To check it later: ~ts status", [saved_command(Dir)]),
+    offer_rebar3_authorities(Dir, New, Options),
     report_old_setup(Dir),
-    case is_map_key("--machine", Options) orelse Dir /= default_directory() of
-        true -> select_for_machine(Dir, Options);
-        false -> offer_selectors(Names, New, Options)
+    %% A job may not be able to load its project yet, so only its profile is checked.
+    Projects = [Project || is_laptop(Dir, Options), Project <- projects()],
+    case is_laptop(Dir, Options) of
+        true -> offer_selectors(Projects, Names, Dir, New, Options);
+        false -> [warn("~ts", [Problem]) || Problem <- other_hub_problems(active_selectors(default_projects()))]
+    end,
+    Result =
+        case project_problems(Projects, Dir, New) ++ unlisted_organization_problems(Projects, New) of
+            [] -> check_new_profile(Projects, Dir, New, Options);
+            Problems -> {failed, lists:join("\n", Problems)}
+        end,
+    case Result of
+        ok -> print("Setup succeeded. To check it later: ~ts status", [saved_command(Dir)]);
+        {unchecked, Reason} -> warn("The profile was saved, but no fetch was checked: ~ts.", [Reason]);
+        {failed, Failure} -> fail("The profile was saved, but the setup is incomplete. ~ts", [Failure])
+    end,
+    is_laptop(Dir, Options) orelse select_for_machine(Dir, Options).
+
+is_laptop(Dir, Options) ->
+    Dir == default_directory() andalso not is_map_key("--machine", Options).
+
+%% Only the tool can show that the hub's CA is in the system's store, but not in its own list.
+check_new_profile(Projects, Dir, Profile, Options) ->
+    Result = check_fetch(Projects, Dir, Profile, Options),
+    case [Message || not has_bundle(Profile), {failed, Message} <- [Result], matches(utf8(Message), "unknown_ca|Unknown CA")] of
+        [] ->
+            Result;
+        _ ->
+            Trusting = Profile#{has_bundle := true},
+            write_profile(Dir, Profile, Trusting),
+            offer_rebar3_authorities(Dir, Trusting, Options),
+            check_fetch(Projects, Dir, Trusting, Options)
     end.
 
 %% Runs every check, and returns the stored and the new profile. It writes nothing.
@@ -106,8 +160,9 @@ prepare_profile(Names, Dir, Options) ->
     is_map_key("--machine", Options) andalso require_clean_job_environment(),
     [fail("~ts", [Problem]) || is_map_key("--machine", Options), Problem <- mirror_problems()],
     Old = read_profile(Dir),
-    Authorities = configure_http(Old),
+    configure_http(Old),
     verify_public_key(),
+    Trust = choose_authorities(Old),
     Credential = choose_credential(Old, Options),
     try
         Access = verify_access(maps:get(key, Credential), Names),
@@ -117,9 +172,12 @@ prepare_profile(Names, Dir, Options) ->
                 {true, _} -> [];
                 {false, _} -> maps:get(default_organizations, Old)
             end,
-        New = maps:merge(Old, maps:merge(Credential, Access)),
-        {Old, New#{url := ?HUB, public_key := ?PUBLIC_KEY, authorities := Authorities,
-                   default_organizations := Default}}
+        New = maps:merge(maps:merge(Old, Trust), maps:merge(Credential, Access)),
+        %% Only a selector can supply the key to single tasks.
+        SignsIn = is_laptop(Dir, Options) andalso not is_machine_wide(Dir) andalso
+            maps:get(is_read_only, Access, maps:get(issued, New)),
+        {Old, New#{url := ?HUB, public_key := ?PUBLIC_KEY, default_organizations := Default, signs_in := SignsIn,
+                   names := lists:usort(maps:get(names, Old) ++ hub_names())}}
     catch
         throw:Failure ->
             maps:get(key, Credential) == maps:get(key, Old) orelse revoke_if_issued(Credential),
@@ -132,6 +190,9 @@ status(Dir) ->
     report_old_setup(Dir),
     Found = projects(),
     Projects = [Project || not selects_other_hub(Found), Project <- Found],
+    describe_selection(Projects, Dir),
+    Local = profile_problems(Dir, Profile) ++ other_hub_problems(active_selectors(Found)) ++
+        project_problems(Projects, Dir, Profile),
     Online =
         try
             configure_http(Profile),
@@ -140,11 +201,20 @@ status(Dir) ->
             Compared = [organizations, vendors, public_key],
             maps:with(Compared, Access#{public_key => ?PUBLIC_KEY}) == maps:with(Compared, Profile) orelse
                 fail("The profile is signed out or outdated. Run: ~ts", [saved_command(Dir)]),
-            unlisted_organization_problems(Projects, maps:merge(Profile, Access))
+            rebuild_bundles(Dir),
+            Current = maps:merge(Profile, Access),
+            Selected = [Project || Project <- Projects,
+                                   is_machine_wide(Dir) orelse (Dir == default_directory() andalso has_selector(Project))],
+            unlisted_organization_problems(Projects, Current) ++
+                case Local == [] andalso check_fetch(Selected, Dir, Current, #{}) of
+                    {failed, Failure} -> [Failure];
+                    {unchecked, Reason} -> [format("No fetch was checked: ~ts.", [Reason])];
+                    _ -> []
+                end
         catch
             throw:{failed, Message} -> [Message]
         end,
-    case profile_problems(Dir, Profile) ++ project_problems(Projects, Dir, Profile) ++ Online of
+    case Local ++ Online of
         [] -> print("The profile can fetch from the hub.", []);
         Problems -> fail("~ts", [lists:join("\n", Problems)])
     end.
@@ -164,13 +234,17 @@ describe_profile(Dir, #{organizations := Organizations, vendors := Vendors} = Pr
 
 logout(Dir) ->
     Profile = require_profile(Dir),
+    SignIn = stored_sign_in(Dir),
     remove_credentials(Dir, Profile),
+    revoke_sign_in(SignIn, Profile),
     revoke_stored_key(Profile),
     print("Signed out of ~ts.", [?HUB]).
 
 undo(Dir) ->
     Profile = require_profile(Dir),
-    remove_rebar3_authorities(Profile),
-    delete_profile(Dir),
+    SignIn = stored_sign_in(Dir),
+    remove_rebar3_authorities(Dir, Profile),
+    delete_profile(Dir, Profile),
+    revoke_sign_in(SignIn, Profile),
     revoke_stored_key(Profile),
-    print("Deleted ~ts. If a shell profile reads its env.sh, remove that line.", [Dir]).
+    print("Deleted the profile in ~ts. If a shell profile reads its env.sh, remove that line.", [Dir]).

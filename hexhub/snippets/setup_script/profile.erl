@@ -2,11 +2,20 @@
 
 -define(STATE, "profile.config").
 -define(REBAR3_CONFIG, ".config/rebar3/").
--define(SIGN_IN, ['$oauth_token', '$oauth_tokens', '$write_key', '$read_key', '$encrypted_key', encrypted_key]).
+-define(ENTRY_POINTS, ["hexhub-setup", "env.sh", "select.script", "select.exs"]).
 -define(STRAY_VARIABLES, "@STRAY_VARIABLES@").
 
+%% A profile stays in its directory when the hub's host name changes.
 default_directory() ->
-    filename:join([home(), ".hexhub", ?NAME]).
+    hd([Dir || Name <- hub_names(), Dir <- [named_directory(Name)], is_profile(Dir)] ++ [named_directory(?NAME)]).
+
+named_directory(Name) ->
+    filename:join([home(), ".hexhub", Name]).
+
+%% Projects and jobs that have another of the hub's names find a copy of ENTRY_POINTS in these.
+other_directories(Dir, #{names := Names}) ->
+    [Other || Dir == default_directory(), Name <- Names, Other <- [named_directory(Name)],
+              not filelib:is_regular(path(Other, ?STATE))].
 
 profile_directory(#{"--dir" := Dir}) ->
     Dir;
@@ -18,19 +27,24 @@ profile_directory(_) ->
     end.
 
 is_profile(Dir) ->
-    [true || #{name := ?NAME} <- terms_or_empty(path(Dir, ?STATE))] /= [].
+    [Name || #{name := Name} <- terms_or_empty(path(Dir, ?STATE)), lists:member(Name, hub_names())] /= [].
 
-%% `undo` deletes the directory, so it must contain nothing else.
+%% `undo` deletes the directory, so it must contain nothing but restored caches, which `undo` retains.
 require_own_directory(Dir) ->
     Dir == default_directory() orelse is_profile(Dir) orelse
-        [Name || Name <- list(Dir), not lists:prefix(?STATE ++ ".hexhub-", Name)] == [] orelse
+        [Name || Name <- list(Dir) -- restored_caches(Dir), not lists:prefix(?STATE ++ ".hexhub-", Name)] == [] orelse
         fail("~ts is not empty, and is not this hub's profile. Choose another directory.", [Dir]).
+
+restored_caches(Dir) ->
+    [Name || Dir /= default_directory(), not is_profile(Dir), Name <- list(Dir),
+             lists:member(Name, ["packages", "cache", "cache.ets"])].
 
 read_profile(Dir) ->
     %% The ID is stored, because a later command can spell the directory differently.
     Id = lists:concat([?NAME, "-", erlang:phash2(Dir)]),
     Empty = #{id => Id, name => ?NAME, url => ?HUB, key => nil, issued => false, public_key => ?PUBLIC_KEY,
-              authorities => [], organizations => [], vendors => [], default_organizations => []},
+              authorities => [], organizations => [], vendors => [], default_organizations => [],
+              names => [?NAME], signs_in => false, restored => restored_caches(Dir)},
     hd([maps:merge(Empty, Stored) || #{} = Stored <- terms_or_empty(path(Dir, ?STATE))] ++ [Empty]).
 
 require_profile(Dir) ->
@@ -39,7 +53,7 @@ require_profile(Dir) ->
 
 other_hubs_with_key(Key) ->
     Root = filename:dirname(default_directory()),
-    [Name || Name <- list(Root) -- [?NAME],
+    [Name || Name <- list(Root) -- hub_names(),
              #{key := Stored, public_key := Pem} <- terms_or_empty(filename:join([Root, Name, ?STATE])),
              Stored == Key, Pem /= ?PUBLIC_KEY].
 
@@ -48,22 +62,23 @@ saved_command(Dir) ->
 
 %% Each file is replaced atomically. Those that select the profile come last, so an interrupted
 %% first setup has no effect.
-write_profile(Dir, Old, #{authorities := Authorities} = New) ->
+write_profile(Dir, Old, New) ->
     Hex = hex_config(current_hex_config(Dir), Old, New),
     check(filelib:ensure_path(Dir), Dir),
     check(file:change_mode(Dir, 8#700), Dir),
     maps:get(public_key, Old) == ?PUBLIC_KEY orelse
-        [delete(path(Dir, Cache)) || Cache <- filelib:wildcard("cache*", Dir)],
+        [delete(path(Dir, Cache)) || Cache <- ["cache/hex" | filelib:wildcard("cache*", Dir) -- maps:get(restored, New)]],
     write_terms(path(Dir, ?STATE), [New]),
     write(path(Dir, "hexhub-setup"), read(escript:script_name())),
     write_terms(path(Dir, "hex.config"), Hex),
-    Authorities == [] orelse write(path(Dir, "cacerts.pem"), certificate_bundle(Authorities)),
+    write_bundles(Dir, New),
     write(path(Dir, ?REBAR3_CONFIG "rebar.config.script"), embedded("rebar.config.script")),
     Rebar3 = path(Dir, ?REBAR3_CONFIG "rebar.config"),
     filelib:is_regular(Rebar3) orelse write(Rebar3, "%% Your rebar3 settings for this hub only.\n"),
-    Dir == default_directory() orelse write(path(Dir, ?NAME ".hub"), "Identifies the hub to selectors.\n"),
+    [write(path(Dir, Name ++ ".hub"), "Identifies the hub to selectors.\n") || Dir /= default_directory(), Name <- hub_names()],
     write(path(Dir, "env.sh"), shell_environment(Dir)),
-    [write(path(Dir, Name), embedded(Name)) || Name <- ["select.script", "select.exs"]].
+    [write(path(Dir, Name), embedded(Name)) || Name <- ["select.script", "select.exs"]],
+    [write(path(Other, Name), read(path(Dir, Name))) || Other <- other_directories(Dir, New), Name <- ?ENTRY_POINTS].
 
 %% A new profile starts with the user's settings that contain no credential for a repository.
 current_hex_config(Dir) ->
@@ -73,7 +88,7 @@ current_hex_config(Dir) ->
         false ->
             Personal = personal_hex_config(),
             Copied = [http_proxy, https_proxy, no_proxy, http_timeout, http_concurrency, diff_command,
-                      cooldown, cooldown_exclude_repos | [policy || uses_hub_api(Personal)]],
+                      cooldown, cooldown_exclude_repos | [Name || uses_hub_api(Personal), Name <- [policy, policy_enforce_lock]]],
             [Setting || {Name, _} = Setting <- Personal, lists:member(Name, Copied)]
     end.
 
@@ -86,9 +101,10 @@ hex_config(Current, #{key := OldKey} = Old, #{key := Key} = New) ->
     Updated = maps:map(fun(_, Entry) -> update_entry(Entry, Old, New) end, Added),
     %% `api_key` would override a sign-in that the user added for publishing.
     Retained = without([api_url, '$hexhub', '$repos', mirror_url, trusted_mirror_url], Current) -- [{api_key, OldKey}],
-    NeedsKey = maps:get(reads_api, New) andalso without([api_key | ?SIGN_IN], Retained) == Retained,
-    %% A project's selector looks for the public URL.
-    [{'$hexhub', <<?PUBLIC_URL "/repo">>} || ?HUB /= ?PUBLIC_URL] ++
+    NeedsKey = maps:get(reads_api, New) andalso not maps:get(signs_in, New) andalso
+        without([api_key | ?SIGN_IN], Retained) == Retained,
+    %% A selector recognizes a profile in another directory by the URL that the project names.
+    [{'$hexhub', utf8([Url, "/repo"])} || Url <- [project_url()], Url /= ?HUB] ++
         [{api_url, <<?HUB "/api">>}, {'$repos', maps:merge(Managed, Updated)}] ++
         [{api_key, Key} || NeedsKey] ++ Retained.
 
@@ -131,15 +147,17 @@ is_elsewhere(Entry) ->
     is_binary(maps:get(url, Entry, nil)) andalso not is_on_hub(Entry).
 
 is_on_hub(#{url := Url}) when is_binary(Url) ->
-    lists:any(fun(Base) -> string:prefix([Url, "/"], Base ++ "/") /= nomatch end, [?HUB, ?PUBLIC_URL]);
+    lists:any(fun(Base) -> string:prefix([Url, "/"], Base ++ "/") /= nomatch end, hub_urls());
 is_on_hub(_) ->
     false.
 
-profile_problems(Dir, #{key := Key, public_key := Pem}) ->
+profile_problems(Dir, #{key := Key, public_key := Pem} = Profile) ->
     Config = terms(path(Dir, "hex.config")),
     Hexpm = maps:merge(#{auth_key => nil}, maps:get(<<"hexpm">>, repositories(Config), #{})),
     Expected = #{url => <<?HUB "/repo">>, auth_key => Key, public_key => Pem},
     Intact = maps:with(maps:keys(Expected), Hexpm) == Expected andalso
+        %% `mix hex.user deauth` removes the organizations.
+        [Name || <<"hexpm:", _/binary>> = Name <- maps:keys(hex_repositories(Profile))] -- maps:keys(repositories(Config)) == [] andalso
         without([mirror_url, trusted_mirror_url], Config) == Config andalso
         filelib:is_regular(path(Dir, "select.exs")),
     [format("The profile is incomplete or was modified. Run: ~ts", [saved_command(Dir)]) || not Intact].
@@ -160,45 +178,11 @@ remove_credentials(Dir, Old) ->
     [delete(path(Dir, Leftover)) || Leftover <- filelib:wildcard("*.hexhub-*", Dir)].
 
 %% In this order, an interrupted run leaves the profile unselected, and can be repeated.
-delete_profile(Dir) ->
+delete_profile(Dir, #{restored := Restored} = Profile) ->
+    Others = other_directories(Dir, Profile),
+    [delete(path(Other, Name)) || Other <- Others, Name <- lists:reverse(?ENTRY_POINTS)],
     Last = [?STATE, "hexhub-setup"],
-    First = ["select.exs", "select.script", "env.sh", ?NAME ".hub", "hex.config", ?REBAR3_CONFIG "hex.config"],
-    [delete(path(Dir, Name)) || Name <- First ++ (list(Dir) -- Last) ++ Last],
-    _ = file:del_dir(Dir),
-    _ = file:del_dir(filename:dirname(default_directory())).
-
-%%% Selection of the profile for a whole machine. select.script does the same for one build.
-
-variables(Dir) ->
-    [{"HEX_HOME", Dir}, {"REBAR_GLOBAL_CONFIG_DIR", Dir}, {"REBAR_CACHE_DIR", path(Dir, "cache")},
-     {"HEX_API_URL", ?HUB "/api"}, {"HEX_CDN", ?HUB "/repo"}
-     | [{"HEX_CACERTS_PATH", File} || File <- [path(Dir, "cacerts.pem")], filelib:is_regular(File)]].
-
-shell_environment(Dir) ->
-    native(["# Selects this profile for every project. HEX_API_KEY belongs to the previous HEX_API_URL.\n",
-            [["[ \"${HEX_API_URL:-}\" = ", quote(Url), " ] || "] || Url <- api_urls()], "unset HEX_API_KEY\n"
-            "unset " ?STRAY_VARIABLES "\n",
-            [["export ", Name, "=", quote(Value), "\n"] || {Name, Value} <- variables(Dir)],
-            "command -v rebar3 >/dev/null || export PATH=\"$PATH:$HEX_HOME/bin\"\n"]).
-
-stray_variables() ->
-    [Name || Name <- string:lexemes(?STRAY_VARIABLES, " "), os:getenv(Name) /= false] ++
-        ["HEX_API_KEY" || os:getenv("HEX_API_KEY") /= false, not lists:member(os:getenv("HEX_API_URL"), api_urls())].
-
-api_urls() ->
-    lists:usort([?HUB "/api", ?PUBLIC_URL "/api"]).
-
-is_machine_wide(Dir) ->
-    lists:all(fun(Name) -> same_file(os:getenv(Name, ""), Dir) end, ["HEX_HOME", "REBAR_GLOBAL_CONFIG_DIR"]).
-
-%% GITHUB_ENV passes the profile to a job's later steps, but cannot unset a variable.
-require_clean_job_environment() ->
-    [fail("~ts would override the profile in later steps. Remove it from the job's environment.", [Name])
-     || os:getenv("GITHUB_ENV", "") /= "", Name <- stray_variables()].
-
-select_for_machine(Dir, Options) ->
-    Lines = native([[Name, "=", Value, "\n"] || {Name, Value} <- variables(Dir)]),
-    [check(file:write_file(File, Lines, [append]), File)
-     || is_map_key("--machine", Options), [_ | _] = File <- [os:getenv("GITHUB_ENV", "")]],
-    print("To use the profile in every project, run this in each shell:~n~n  . ~ts~n",
-          [shell_path(path(Dir, "env.sh"))]).
+    First = ["select.exs", "select.script", "env.sh"] ++ filelib:wildcard("*.hub", Dir) ++
+        ["hex.config", ?REBAR3_CONFIG "hex.config"],
+    [delete(path(Dir, Name)) || Name <- First ++ (list(Dir) -- (Last ++ Restored)) ++ Last],
+    [file:del_dir(Empty) || Empty <- [Dir | Others] ++ [filename:dirname(default_directory())]].

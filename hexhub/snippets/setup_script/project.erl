@@ -2,13 +2,19 @@
 
 %% An umbrella's child is a project too, because a build in its directory reads only its own files.
 projects() ->
-    Mix = [File || filelib:is_regular("mix.exs"), File <- ["mix.exs" | mix_children()]],
     Root = os:getenv("REBAR_CONFIG", "rebar.config"),
+    %% Many Erlang libraries have a mix.exs, which a machine without Elixir can neither use nor check.
+    IsErlangOnly = filelib:is_regular(Root) andalso os:find_executable("elixir") == false,
+    Mix = [File || not IsErlangOnly, filelib:is_regular("mix.exs"), File <- ["mix.exs" | mix_children()]],
     Children = [File || filelib:is_regular(Root) orelse Mix == [],
                         File <- rebar3_children(Root), rebar3_packages(File) /= []],
     [mix_project(File) || File <- Mix] ++
         [#{tool => rebar3, file => File, selector => File ++ ".script"}
          || filelib:is_regular(Root) orelse Children /= [], File <- [Root | Children]].
+
+%% The usual selectors, for a command that must not load the project.
+default_projects() ->
+    [#{selector => File} || File <- ["config/config.exs", "rebar.config.script"], filelib:is_regular(File)].
 
 mix_children() ->
     Dir = hd(literal_option("mix.exs", "apps_path") ++ ["apps"]),
@@ -47,9 +53,7 @@ literal_option(File, Name) ->
 
 %% This loads mix.exs, but neither its configuration nor Hex.
 computed_config_path(File) ->
-    Options = [{args, ["-e", iolist_to_binary(embedded("config_path.exs"))]}, {cd, filename:dirname(File)},
-               {env, [{"HUB_KEY", false}, {"ESCRIPT_NAME", false}]}, exit_status, stderr_to_stdout],
-    Output = [port_output(open_port({spawn_executable, Elixir}, Options))
+    Output = [capture([Elixir, "-e", embedded("config_path.exs"), "--", filename:dirname(File)], [])
               || [_ | _] = Elixir <- [os:find_executable("elixir")]],
     case re:run(Output, "fixed=(\\w+) config_path=([\\w+/=]+)\\s*$", [{capture, [1, 2], binary}]) of
         {match, [Fixed, Path]} -> {from_native(base64:decode(Path)), Fixed == <<"true">>};
@@ -62,12 +66,6 @@ variable_path_problems(Projects) ->
             "Make its project function return a literal path first, such as [config_path: \"config/config.exs\"] ++ (...). "
             "Call import_config in that file for any others, and run the setup again.", [File])
      || #{file := File, is_fixed := false} <- Projects].
-
-port_output(Port) ->
-    receive
-        {Port, {data, Data}} -> [Data | port_output(Port)];
-        {Port, {exit_status, _}} -> []
-    end.
 
 %% Resolves a path in a project's file, so that the children of an umbrella name a shared file alike.
 beside(File, Path) ->
@@ -83,7 +81,19 @@ beside(File, Path) ->
     end.
 
 has_selector(#{selector := File}) ->
-    matches(code(File), "\\Q.hexhub/" ?NAME "/select.\\E").
+    lists:any(fun(Name) -> matches(code(File), ["\\Q.hexhub/", Name, "/select.\\E"]) end, hub_names()).
+
+%% That of 0.6.0. With HUB_PROFILE=off, it lets `api_url` apply to the user's hex.pm sign-in.
+has_old_selector(#{selector := File}) ->
+    matches(code(File), "\"HUB_PROFILE\"\\) == \"off\" ->\\s+:ok").
+
+pins_api_url(File) ->
+    lists:any(fun(Url) -> matches(code(File), ["api_url:\\s*\"\\Q", Url, "/api\\E"]) end, hub_urls()).
+
+%% A Docker build may have copied only mix.exs so far.
+project_url() ->
+    hd([Url || {File, Path} <- [{"config/config.exs", "/repo"}, {"mix.exs", "/api"}], filelib:is_regular(File),
+               Url <- hub_urls(), matches(code(File), ["\\Q\"", Url, Path, "\"\\E"])] ++ [?PUBLIC_URL]).
 
 selects_other_hub(Projects) ->
     lists:any(fun(#{selector := File} = Project) ->
@@ -116,63 +126,3 @@ package_name(Dependency) when is_tuple(Dependency) ->
     package_name(hd([Name || {pkg, Name} <- tuple_to_list(Dependency)] ++ [element(1, Dependency)]));
 package_name(Name) ->
     utf8(format("~ts", [Name])).
-
-%%% The checks of the status command
-
-project_problems(Projects, Dir, Profile) ->
-    MachineWide = is_machine_wide(Dir),
-    {Selecting, Others} = lists:partition(fun(Project) -> has_selector(Project) end, Projects),
-    Selectors = lists:usort([File || #{selector := File} <- Selecting]),
-    print("Selected by:   ~ts", [if MachineWide -> "the environment, for every project";
-                                    Selectors /= [] -> lists:join(", ", Selectors);
-                                    true -> "nothing in this directory" end]),
-    lists:usort([format("This project has private dependencies, but ~ts does not select the profile. "
-                        "~p would use hex.pm. Run: ~ts", [File, Tool, saved_command(Dir)])
-                 || not MachineWide, #{tool := Tool, selector := File} = Project <- Others,
-                    has_private_dependencies(Project, Profile)]) ++
-        variable_path_problems([Project || not MachineWide, Project <- Projects,
-                                           has_selector(Project) orelse has_private_dependencies(Project, Profile)]) ++
-        [Problem || MachineWide orelse Selectors /= [], Problem <- mirror_problems()] ++
-        [format("~ts replaces the profile's repositories. Remove the word replace from its repos term.", [File])
-         || #{tool := rebar3, file := File} <- Selecting ++ [Other || MachineWide, Other <- Others],
-            {hex, Hex} <- terms(File), {repos, replace, _} <- Hex] ++
-        [format("~ts overrides the profile. Unset it.", [Name]) || MachineWide, Name <- stray_variables()].
-
-%% A mirror replaces the hub's URL, and a trusted one receives its key.
-mirror_problems() ->
-    [format("The ~ts in mix.exs overrides the profile. Remove it.", [Name])
-     || Name <- ["mirror_url", "trusted_mirror_url"], matches(code("mix.exs"), ["\\b", Name, ":\\s"])].
-
-has_private_dependencies(#{tool := Tool, file := File} = Project, #{organizations := Organizations, vendors := Vendors}) ->
-    Files = build_files(Project),
-    lists:any(fun(Name) ->
-        case Tool of
-            rebar3 ->
-                lists:any(fun(Config) -> lists:member(Name, rebar3_repositories(Config)) end, Files);
-            mix ->
-                Quoted = ["[\":](\\w+:)?\\Q", Name, "\\E\\b"],
-                matches([code(Source) || Source <- Files], ["((repo|organization):|@\\w*(repo|org)\\w*)\\s+", Quoted]) orelse
-                    matches(read(beside(File, "mix.lock")), ["\\], ", Quoted])
-        end
-    end, Organizations ++ [Name || #{name := Name} <- Vendors]).
-
-%% rebar3's files do not record a dependency's repository, so only the hub can identify a private one.
-unlisted_organization_problems(Projects, #{organizations := Organizations} = Profile) ->
-    UsesDefault = fun(Project) ->
-        maps:get(default_organizations, Profile) /= [] andalso
-            (has_selector(Project) orelse is_profile(os:getenv("REBAR_GLOBAL_CONFIG_DIR", "")))
-    end,
-    Unlisted = [{File, Package}
-                || #{tool := rebar3, file := File} = Project <- Projects, not UsesDefault(Project),
-                   not lists:any(fun(Name) -> lists:member(Name, Organizations) end, rebar3_repositories(File)),
-                   Config <- build_files(Project), Package <- rebar3_packages(Config)],
-    [format("~ts is a package of ~ts, but ~ts lists no organization. To use it, run: ~ts setup ~ts",
-            [Package, Organization, File, saved_command(default_directory()), Organization])
-     || Unlisted /= [], Organization <- Organizations, Contains <- [package_test(Organization, Profile)],
-        {File, Package} <- lists:usort(Unlisted), Contains(Package)].
-
-package_test(Organization, #{packages := Named}) when is_map_key(Organization, Named) ->
-    fun(Package) -> lists:member(Package, maps:get(Organization, Named)) end;
-package_test(Organization, #{key := Key}) ->
-    Names = package_names(Organization, Key),
-    fun(Package) -> binary:match(Names, <<10, (byte_size(Package)), Package/binary>>) /= nomatch end.

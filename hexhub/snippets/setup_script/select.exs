@@ -1,7 +1,9 @@
 # Selects this profile for the running mix.
 repair = "Run: escript ~/.hexhub/@NAME@/hexhub-setup"
 previous = System.get_env()
-{:ok, :ok} = :file.script(Path.join(__DIR__, "select.script"))
+
+:file.script(Path.join(__DIR__, "select.script")) == {:ok, :ok} or
+  Mix.raise("The HexHub profile is incomplete. Set up this machine again: @PUBLIC_URL@/setup")
 
 stored =
   case :file.consult(Path.join(System.fetch_env!("HEX_HOME"), "hex.config")) do
@@ -23,6 +25,18 @@ end
 if previous["HEX_API_KEY"] != System.get_env("HEX_API_KEY") and
      match?(["hex." <> _ | _], System.argv()),
    do: IO.puts(:stderr, "HEX_API_KEY is ignored without HEX_API_URL=@URL@/api")
+
+# As `api_key` in hex.config, the read-only key would override the sign-in with which mix writes.
+command = Enum.join(System.argv(), " ")
+
+with true <-
+       command =~
+         ~r/\bhex\.(info|search|docs|package|outdated|user whoami|owner (list|packages))\b/,
+     false <- command =~ ~r/\bhex\.(publish|retire)\b/,
+     nil <- System.get_env("HEX_API_KEY") || stored[:api_key],
+     {:ok, [%{signs_in: true, reads_api: true, key: key}]} <-
+       :file.consult(Path.join(System.fetch_env!("HEX_HOME"), "profile.config")),
+     do: System.put_env("HEX_API_KEY", key)
 
 # A language server starts Hex before it loads the project.
 if previous != System.get_env() and Application.stop(:hex) == :ok,

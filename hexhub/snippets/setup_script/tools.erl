@@ -9,9 +9,11 @@ install_tools(Dir, #{has_upstream := HasUpstream}) ->
         _ ->
             %% Elixir before 1.18 reads only HEX_MIRROR.
             Mirror = [{Name, ?HUB} || HasUpstream, Name <- ["HEX_MIRROR", "HEX_BUILDS_URL"]],
-            [execute("mix", [Task, "--force", "--if-missing"], Dir, Mirror, [{cd, Dir}]) == 0 orelse
-                 fail("The profile was saved, but mix ~ts failed. Run the setup again, or add --no-install.", [Task])
-             || Task <- ["local.hex", "local.rebar"]]
+            with_files(Dir, [no_project()], fun(Work) ->
+                [execute("mix", [Task, "--force", "--if-missing"], Dir, [{"MIX_EXS", path(Work, "mix.exs")} | Mirror]) == 0 orelse
+                     fail("The profile was saved, but mix ~ts failed. Run the setup again, or add --no-install.", [Task])
+                 || Task <- ["local.hex", "local.rebar"]]
+            end)
     end.
 
 install_rebar3(File) ->
@@ -34,6 +36,7 @@ run_build(Dir, Program, Arguments) ->
     #{key := Key} = Profile = require_profile(Dir),
     [fail("~ts", [Problem]) || Problem <- profile_problems(Dir, Profile) ++ mirror_problems()],
     selects_other_hub(projects()) andalso fail("This project selects another hub. Use that hub's hexhub-setup.", []),
+    rebuild_bundles(Dir),
     configure_http(Profile),
     Settings = temporary_name(path(Dir, "gitconfig")),
     Installer = temporary_name(path(Dir, "install.exs")),
@@ -45,7 +48,7 @@ run_build(Dir, Program, Arguments) ->
             Variables = [{"HUB_KEY", Key /= nil andalso binary_to_list(Key)},
                          {"GIT_CONFIG_KEY_" ++ Count, "include.path"}, {"GIT_CONFIG_VALUE_" ++ Count, Settings},
                          {"GIT_CONFIG_COUNT", integer_to_list(list_to_integer("0" ++ Count) + 1)}],
-            Result = execute(Program, Arguments, Dir, Variables, []),
+            Result = execute(Program, Arguments, Dir, Variables),
             Fetched = Tool == "mix" andalso Arguments -- ["deps.get", "deps.update"] /= Arguments,
             Result == 0 andalso Fetched andalso install_downloads(Installer, Dir, Variables),
             warn_about_stale_repositories(Tool, Key),
@@ -57,7 +60,7 @@ run_build(Dir, Program, Arguments) ->
 
 install_downloads(Installer, Dir, Variables) ->
     write(Installer, download("/sources/-/install.exs", nil)),
-    execute("elixir", [Installer], Dir, Variables, []) == 0 orelse
+    execute("elixir", [Installer], Dir, Variables) == 0 orelse
         warn("The build will download the missing files from their origins.", []).
 
 %% mix and rebar3 hide Git's own warnings. This follows the command, whose fetch revalidates the
@@ -89,64 +92,3 @@ git_settings(Dir, Tool, Key) ->
     [hub_git_settings(Tool, Key),
      "\n[credential \"" ?HUB "\"]\nhelper =\nhelper = \"!f() { echo username=@GIT_LOGIN@; echo password=$HUB_KEY; }; f\"\n",
      [native(["[http \"" ?HUB "\"]\nsslCAInfo = \"", File, "\"\n"]) || {"HEX_CACERTS_PATH", File} <- variables(Dir)]].
-
-%% Runs a program with the profile selected, and returns its exit code.
-execute(Program, Arguments, Dir, Variables, Options) ->
-    Found = [File || [_ | _] = File <- [os:find_executable(Program), os:find_executable(Program, path(Dir, "bin"))]],
-    Found /= [] orelse fail("~ts was not found in PATH.", [Program]),
-    Unset = [{Name, false} || Name <- ["ESCRIPT_NAME" | stray_variables()]],
-    Environment = maps:to_list(maps:from_list(Unset ++ variables(Dir) ++ Variables)),
-    Port = open_port({spawn_executable, filename:absname(hd(Found))},
-                     [{args, Arguments}, {env, Environment}, exit_status, nouse_stdio | Options]),
-    receive {Port, {exit_status, Status}} -> Status end.
-
-%%% rebar3 reads its trusted certificates only from the user's own configuration, not the profile.
-
-offer_rebar3_authorities(#{authorities := []}, _) ->
-    ok;
-offer_rebar3_authorities(#{id := Id, authorities := Authorities}, Options) ->
-    Config = personal_rebar3("rebar.config"),
-    Bundle = rebar3_bundle(),
-    case proplists:get_value(ssl_cacerts_path, terms_or_empty(Config)) of
-        Current when Current == undefined; Current == Bundle ->
-            Current == Bundle orelse
-                print("For the private CA, rebar3 needs this in ~ts:~n~ts", [Config, rebar3_bundle_line()]),
-            Unattended = is_map_key("--machine", Options) andalso
-                (Current == Bundle orelse not filelib:is_regular(Config)),
-            AcceptedBefore = Current == Bundle andalso filelib:is_regular(rebar3_authorities(Id)),
-            case AcceptedBefore orelse Unattended orelse
-                     confirm("Make rebar3 trust the hub's CA in every project?", Options) of
-                true ->
-                    write(rebar3_authorities(Id), encode_certificates(Authorities)),
-                    write(Bundle, certificate_bundle(all_rebar3_authorities())),
-                    Current == Bundle orelse write(Config, [read(Config), rebar3_bundle_line()]);
-                false ->
-                    warn("rebar3 cannot reach the hub until you run the setup again and accept.", [])
-            end;
-        File ->
-            Authorities -- certificates(File) == [] orelse
-                warn("rebar3 cannot reach the hub until you append its CA to ~ts.", [File])
-    end.
-
-remove_rebar3_authorities(#{id := Id}) ->
-    Config = personal_rebar3("rebar.config"),
-    delete(rebar3_authorities(Id)),
-    case {all_rebar3_authorities(), binary:split(read(Config), rebar3_bundle_line())} of
-        {[], [Before, After]} -> write(Config, [Before, ["\n" || After /= <<>>], After]), delete(rebar3_bundle());
-        {Others, _} -> filelib:is_regular(rebar3_bundle()) andalso write(rebar3_bundle(), certificate_bundle(Others))
-    end.
-
-%% rebar3 reads one file, so the bundle is generated from a file per profile.
-rebar3_authorities(Id) ->
-    personal_rebar3("hexhub-" ++ Id ++ ".pem").
-
-all_rebar3_authorities() ->
-    Names = filelib:wildcard("hexhub-*.pem", personal_rebar3("")),
-    lists:usort([Certificate || Name <- Names, Certificate <- certificates(personal_rebar3(Name))]).
-
-%% Outside the profile, because every rebar3 download fails if this file is missing.
-rebar3_bundle() ->
-    personal_rebar3("hexhub.pem").
-
-rebar3_bundle_line() ->
-    utf8(["\n{ssl_cacerts_path, ", io_lib:write_string(rebar3_bundle()), "}.\n"]).

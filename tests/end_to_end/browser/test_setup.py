@@ -70,7 +70,7 @@ def test_rebar3_fetches_private_packages_with_a_key_generated_on_the_page(
         '{application,consumer,[{vsn,"0.1.0"},{applications,[kernel,stdlib]}]}.\n'
     )
     (project / "rebar.config").write_text(config.replace("my_package", "anvil"))
-    setup = with_options(lines["Run once on each machine"], "--yes --no-install")
+    setup = with_options(lines["Run once in each project"], "--yes --no-install")
     _run(f"{setup}\nrebar3 compile", project)
     assert (project / "_build/default/lib/anvil/ebin/anvil.beam").exists()
 
@@ -103,6 +103,6 @@ def test_mix_publishes_and_fetches_with_its_setup_snippet(
     for path, text in mix_project("consumer", "0.1.0", deps).items():
         (consumer / path).parent.mkdir(parents=True, exist_ok=True)
         (consumer / path).write_bytes(text)
-    setup = with_options(lines["Run once on each machine"], "--public --yes --no-install")
+    setup = with_options(lines["Run once in each project"], "--public --yes --no-install")
     _run(f"{setup}\nmix deps.get", consumer, **variables)
     assert (consumer / "deps/hearth/mix.exs").exists()

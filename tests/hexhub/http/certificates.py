@@ -39,7 +39,7 @@ def write(folder: Path, host: str, name: str = "hub", *more: str) -> tuple[Path,
     return certificate_file, key_file
 
 
-def write_with_authority(folder: Path, *hosts: str) -> tuple[Path, Path, Path]:
+def write_with_authority(folder: Path, *hosts: str, issuer="test CA") -> tuple[Path, Path, Path]:
     """The paths of a new authority, a certificate that it issued, and that certificate's key.
 
     Erlang rejects a self-signed server certificate, even a trusted one.
@@ -47,18 +47,18 @@ def write_with_authority(folder: Path, *hosts: str) -> tuple[Path, Path, Path]:
     authority_key, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
 
     def issue(name, subject_key, extension):
-        subject, issuer = (
-            x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, each)]) for each in (name, "test CA")
+        subject, signer = (
+            x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, each)]) for each in (name, issuer)
         )
         start, end = utc_now() - timedelta(minutes=1), utc_now() + timedelta(days=1)
         builder = x509.CertificateBuilder(
-            issuer, subject, subject_key.public_key(), x509.random_serial_number(), start, end
+            signer, subject, subject_key.public_key(), x509.random_serial_number(), start, end
         )
         signed = builder.add_extension(extension, critical=False).sign(authority_key, SHA256())
         return signed.public_bytes(Encoding.PEM)
 
     files = folder / "authority.pem", folder / "server.pem", folder / "server.key"
-    files[0].write_bytes(issue("test CA", authority_key, x509.BasicConstraints(True, None)))
+    files[0].write_bytes(issue(issuer, authority_key, x509.BasicConstraints(True, None)))
     files[1].write_bytes(
         issue(hosts[0], key, x509.SubjectAlternativeName(map(x509.DNSName, hosts)))
     )

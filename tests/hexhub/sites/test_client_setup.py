@@ -100,6 +100,15 @@ async def test_the_profile_lists_only_what_the_key_can_fetch(
     assert (profile["organizations"], profile["reads_api"]) == (organizations, reads_api)
 
 
+@pytest.mark.parametrize(
+    ("permission", "is_read_only"),
+    [("repositories", True), ("api:read", True), ("api", False), ("releases", False)],
+)
+async def test_the_profile_reports_whether_the_key_can_write(hub, mara, permission, is_read_only):
+    caller = await hub.key("mara", permission)
+    assert (await caller.get("/setup/profile")).value["is_read_only"] is is_read_only
+
+
 @pytest.mark.parametrize(("mode", "status"), [("true", 200), ("mirror", 401), ("false", 401)])
 async def test_only_the_script_is_always_public(tmp_path, mode, status):
     async with hubs.running(tmp_path, anonymous_read=mode) as hub:

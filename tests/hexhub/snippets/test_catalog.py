@@ -132,7 +132,7 @@ def test_no_project_file_contains_a_key_or_its_placeholder(target):
 def test_a_snippet_changes_one_release_in_the_selected_repository(target):
     for name in CATALOG:
         text = render(name, target)
-        actions = re.findall(r".*(?:hex[. ](?:publish|retire)|/publish\?).*", text)
+        actions = re.findall(r".*(?: hex[. ](?:publish|retire)|/publish\?).*", text)
         assert len(actions) <= 1, name
         for action in actions:
             assert ("acme" in action) is target.private, name

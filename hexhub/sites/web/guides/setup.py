@@ -108,13 +108,12 @@ def _presets(hub: Hub, repository: str) -> tuple[str, ...]:
 
 
 def _with_key(target: Target, key: GeneratedKey | None) -> Target:
-    """Put the key wherever its permissions are sufficient."""
+    """Put the key in its snippets. A publish key expires too soon for fetching to depend on it."""
     if key is None or key.preset == key_presets.PROJECT:
         return target
-    target = replace(target, read_key=key.secret)
-    return (
-        replace(target, publish_key=key.secret) if key.preset in key_presets.PUBLISHING else target
-    )
+    if key.preset in key_presets.PUBLISHING:
+        return replace(target, publish_key=key.secret)
+    return replace(target, read_key=key.secret)
 
 
 def default_organization(call: Call) -> str | None:

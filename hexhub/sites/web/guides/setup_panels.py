@@ -13,11 +13,20 @@ PLACES = {"laptop": "Laptop", "docker": "Docker", "ci": "CI"}
 
 GLEAM_NOTE = "This covers only Git dependencies. Gleam always fetches Hex packages from hex.pm."
 PROFILE_NOTE = (
-    "Run it in a project to have that project use the hub. "
+    "It sets up this machine, and makes the project use the hub. "
     "Your other projects and your hex.pm sign-in are not affected."
 )
 SELECTOR_NOTE = "The setup command offers to add these lines. Commit them."
-API_URL_NOTE = "Add this to the project function, so that mix never publishes the source to hex.pm."
+OPTIONS_NOTE = (
+    "Add these to the project function, only together with the selector. "
+    "They prevent publishing to hex.pm, and make editors fetch from the hub."
+)
+GUARD_NOTE = "Merge this with any aliases of the project function. Remove any api_url option."
+PACKAGE_NOTE = "With organization:, a forgotten option cannot make the source public."
+SIGN_IN_NOTE = (
+    "In a project that selects the hub, Hex signs you in through the browser. "
+    "This needs Hex 2.4 or later and two-factor authentication. Otherwise, use an API key as below."
+)
 REBAR3_ORGANIZATIONS_NOTE = (
     "List only the organizations that this project uses, in one hex term. "
     "rebar3 takes a package from the first one that has its name."
@@ -51,9 +60,7 @@ def panels(target: Target, gleam_entries: str | None = None) -> list[Panel]:
         laptop = {"Publish a package": _publish(target, tool)}
         if _uses_profile(target, tool):
             laptop = {
-                "Select the hub in a project": [
-                    _step(target, f"{tool}-selector", "Select the profile", SELECTOR_NOTE)
-                ],
+                "Select the hub in a project": _selection(target, tool),
                 **laptop,
                 "Check the setup": [_step(target, "profile-status", "Run in the project")],
             }
@@ -73,6 +80,13 @@ def panels(target: Target, gleam_entries: str | None = None) -> list[Panel]:
 
 def _uses_profile(target: Target, tool: str) -> bool:
     return tool == "rebar3" or (tool == "mix" and recipes.replaces_hexpm(target))
+
+
+def _selection(target: Target, tool: str) -> list[Step]:
+    steps = [_step(target, f"{tool}-selector", "Select the profile", SELECTOR_NOTE)]
+    if tool == "mix":
+        steps.append(_step(target, "mix-options", "Add the options", OPTIONS_NOTE))
+    return steps
 
 
 def organization_style(target: Target) -> list[Step]:
@@ -152,7 +166,8 @@ def _laptop(target: Target, tool: str) -> list[Step]:
         notes = [sign_in, public, PROFILE_NOTE, *notes]
     elif lacks_key and target.needs_key:
         notes.insert(0, "Replace KEY with an API key that can fetch.")
-    setup = _step(target, f"{tool}-laptop", "Run once on each machine", *notes)
+    scope = "in each project" if _uses_profile(target, tool) else "on each machine"
+    setup = _step(target, f"{tool}-laptop", f"Run once {scope}", *notes)
     if not setup.text:
         setup = replace(setup, title="No configuration is needed")
     if not target.has_sources:
@@ -168,6 +183,9 @@ def _docker(target: Target, tool: str) -> Step:
         f"{tool}-docker",
         "Fetch dependencies",
         "Add this after copying the project and lock files, and any config/ directory.",
+        "In Phoenix's Dockerfile, delete RUN mix deps.get, and add this before RUN mix deps.compile."
+        if tool == "mix"
+        else "",
         _key_note(target, "Build with --secret id=hub_key,env=HUB_KEY. No layer stores the key."),
         "The image needs Git 2.31 or later." if target.has_sources else "",
         "It also needs curl." if target.has_sources and not _uses_profile(target, tool) else "",
@@ -226,9 +244,17 @@ def _publish(target: Target, tool: str) -> list[Step]:
     if tool == "gleam":
         return [publish]
     if tool == "mix":
-        return [_step(target, "mix-api-url", "Set the API URL", API_URL_NOTE), publish]
+        return [*_prepare_mix_publish(target), publish]
     note = "Merge the second line with any existing hex term."
     return [_step(target, "rebar3-plugin", "Add the publishing plugin", note), publish]
+
+
+def _prepare_mix_publish(target: Target) -> list[Step]:
+    package = _step(target, "mix-package", "Name the organization", PACKAGE_NOTE)
+    steps = [package] if target.private else []
+    if recipes.replaces_hexpm(target):
+        return [*steps, Step("Run mix hex.publish", "", SIGN_IN_NOTE)]
+    return [*steps, _step(target, "mix-publish-guard", "Prevent publishing to hex.pm", GUARD_NOTE)]
 
 
 def _workflows(target: Target, tool: str) -> dict[str, list[Step]]:

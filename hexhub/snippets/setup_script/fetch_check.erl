@@ -1,0 +1,111 @@
+%%% A request by mix or rebar3. Their proxy, trust store and version differ from this script's.
+
+%% Returns `ok`, `{failed, Message}`, or `{unchecked, Reason}` if no tool can run.
+%% Each of `Projects` is checked with its own tool. Without any, the first available tool checks the profile.
+check_fetch(_, _, _, #{"--no-check" := _}) ->
+    {unchecked, "--no-check was given"};
+check_fetch(Projects, Dir, Profile, _) ->
+    Sample = sample_package(Profile),
+    Check = fun(Tool, InProject) ->
+        case find_program(atom_to_list(Tool), Dir) of
+            [] -> unavailable;
+            [Program | _] -> fetch_with(Tool, Program, InProject, Sample, Dir, Profile)
+        end
+    end,
+    Order =
+        case filelib:is_regular("rebar.config") andalso not filelib:is_regular("mix.exs") of
+            true -> [rebar3, mix];
+            false -> [mix, rebar3]
+        end,
+    Results =
+        case lists:uniq([Tool || #{tool := Tool} <- Projects]) of
+            [] -> [lists:foldl(fun(Tool, unavailable) -> Check(Tool, false); (_, Result) -> Result end, unavailable, Order)];
+            Tools -> [Check(Tool, true) || Tool <- Tools]
+        end,
+    case {[Message || {failed, Message} <- Results], lists:member(ok, Results)} of
+        {[], true} -> ok;
+        {[], false} -> {unchecked, "it needs mix with Hex, or rebar3, in this directory"};
+        {Messages, _} -> {failed, lists:join("\n", Messages)}
+    end.
+
+fetch_with(mix, Mix, InProject, Sample, Dir, Profile) ->
+    Input = term_to_binary(#{sample => Sample, urls => [utf8(Url) || Url <- hub_urls()]}),
+    with_files(Dir, [no_project(), {"check.exs", embedded("fetch_check.exs")}, {"input", Input}], fun(Work) ->
+        Variables =
+            case InProject of
+                true -> [];
+                false -> [{"MIX_EXS", path(Work, "mix.exs")} | selection(Dir)]
+            end,
+        %% The variable is set only for the setup, so later commands must work without it.
+        Unset = [{"HEX_CACERTS_PATH", false} || not is_machine_wide(Dir)],
+        Output = capture([Mix, "loadconfig", path(Work, "check.exs")], [{"HEX_OFFLINE", "0"}] ++ Unset ++ Variables),
+        case read(path(Work, "result")) of
+            <<"verified ", Version/binary>> -> report_fetch(["Hex ", Version], Sample);
+            <<"no Hex">> -> unavailable;
+            <<>> when not InProject -> unavailable;
+            _ -> fetch_failure(mix, Output, Dir, Profile)
+        end
+    end);
+%% No release has this version, so rebar3 fetches and verifies only the registry entry.
+fetch_with(rebar3, Rebar3, _, Sample, Dir, Profile) ->
+    Name = case Sample of nil -> <<"hex_core">>; _ -> Sample end,
+    Files = [{"rebar.config", ["{deps, [{sample, \"0.0.0-absent\", {pkg, '", Name, "'}}]}.\n{hexhub_check, true}.\n"]},
+             {"rebar.config.script", "ok = file:set_cwd(filename:dirname(SCRIPT)), file:write_file(started, []), CONFIG.\n"}],
+    with_files(Dir, Files, fun(Work) ->
+        Variables = [{"REBAR_CONFIG", path(Work, "rebar.config")}, {"REBAR_CACHE_DIR", path(Work, "cache")},
+                     {"REBAR_BASE_DIR", false}, {"REBAR_OFFLINE", false}, {"QUIET", false}, {"DEBUG", "1"}],
+        Output = capture([Rebar3, "get-deps"], selection(Dir) ++ Variables),
+        Stored = [Row || Index <- filelib:wildcard("cache/**/packages.idx", Work),
+                         {ok, Table} <- [ets:file2tab(path(Work, Index))], Rows <- [ets:tab2list(Table)],
+                         ets:delete(Table), Row <- Rows, element(3, element(2, Row)) == <<"hexpm">>],
+        Cause = re:replace(lists:last(re:split([Output, "\n"], "get_package (?:request )?failed")), "\\A: |\\n +", "", [global]),
+        case Stored /= [] orelse (Sample == nil andalso matches(Cause, "\\A\\{ok,\\{(404|50\\d)")) of
+            true -> report_fetch("rebar3", Sample);
+            false ->
+                case filelib:is_regular(path(Work, "started")) of
+                    true -> fetch_failure(rebar3, hd(re:split(Cause, "\\n.*Failed to update")), Dir, Profile);
+                    false -> unavailable
+                end
+        end
+    end).
+
+report_fetch(Client, nil) -> print("~ts reached the hub, which has no public package to verify now.", [Client]);
+report_fetch(Client, Sample) -> print("~ts fetched and verified the registry entry of ~ts.", [Client, Sample]).
+
+fetch_failure(Tool, Output, Dir, Profile) ->
+    Known = #{mix => "Hex @NEWEST_HEX@ is the newest version that is known to work. "
+                     "To install it, run: mix local.hex @NEWEST_HEX@ --force",
+              rebar3 => "rebar3 @NEWEST_REBAR3@ is the newest version that is known to work. Install that version."},
+    Advice =
+        [{"unknown_ca|Unknown CA", format("Set HEX_CACERTS_PATH to the CA's PEM file, and run: ~ts --yes", [saved_command(Dir)])},
+         {"tls_alert", "Check the hub's certificate. Hex requires TLS 1.2."},
+         {"(?i)signature|authenticity|unverified|key.list|root.key", ["The client rejected the hub's signature. ", maps:get(Tool, Known)]},
+         {"failed_connect|econnrefused|nxdomain|timeout|proxy|tunnel",
+          "Check the tool's proxy settings. In a project, mix hex.config shows those of the profile."},
+         {"Unknown repository", "Ask for access to that repository, or add it with mix hex.repo add in this project."},
+         {"does not exist", "Check the package's name, and that your API key can fetch it."},
+         {"", "Correct this error. If the build works, add --no-check to the setup."}],
+    {failed, format("~p cannot fetch from the hub:~ts~n~ts",
+                    [Tool, excerpt(Output, Profile), hd([Text || {Pattern, Text} <- Advice, matches(Output, Pattern)])])}.
+
+%% A public package that the hub serves now. The hub's own suggestions need no upstream.
+sample_package(#{key := Key} = Profile) ->
+    case first_served(maps:get(sample_packages, Profile, []), Key) of
+        nil -> first_served(listed_names(package_names(<<"hexpm">>, Key), 2), Key);
+        Name -> Name
+    end.
+
+first_served([], _) ->
+    nil;
+first_served([Name | Rest], Key) ->
+    Path = "/repo/packages/" ++ binary_to_list(Name),
+    case [signed_payload(Path, Body) || {200, Body} <- [request(get, Path, Key, none, 1)]] of
+        [<<10, _Releases/binary>>] -> Name;
+        _ -> first_served(Rest, Key)
+    end.
+
+listed_names(<<10, Encoded/binary>>, Count) when Count > 0 ->
+    {<<10, Package/binary>>, Rest} = protobuf_field(Encoded, 0, 0),
+    [element(1, protobuf_field(Package, 0, 0)) | listed_names(Rest, Count - 1)];
+listed_names(_, _) ->
+    [].

@@ -1,0 +1,63 @@
+# Fetches registry entries as `mix deps.get` does. `mix loadconfig` runs this after the selector.
+%{sample: sample, urls: urls} = :erlang.binary_to_term(File.read!(Path.join(__DIR__, "input")))
+report = &File.write!(Path.join(__DIR__, "result"), &1)
+
+if not Code.ensure_loaded?(Hex) do
+  report.("no Hex")
+  System.halt()
+end
+
+report.("started")
+# A crash report could contain a credential.
+:logger.set_primary_config(:level, :none)
+# The options of a failed connection would displace its reason from the message.
+inspect_term = Inspect.Opts.default_inspect_fun()
+
+Inspect.Opts.default_inspect_fun(fn
+  {:tls, _options, reason}, options -> inspect_term.(reason, options)
+  term, options -> inspect_term.(term, options)
+end)
+
+Mix.Hex.start()
+Hex.State.put(:unsafe_registry, false)
+on_hub? = &String.starts_with?(Hex.Repo.get_repo(&1).url, for(url <- urls, do: url <> "/"))
+
+on_hub?.("hexpm") or
+  Mix.raise("This project does not use the profile. Unset HUB_PROFILE, and check its selector.")
+
+children =
+  for {app, path} <- (Mix.Project.get() && Mix.Project.apps_paths()) || [],
+      do: Mix.Project.in_project(app, path, fn _ -> Mix.Project.config()[:deps] end)
+
+private =
+  for dependency <- List.flatten([Mix.Project.config()[:deps] | children]),
+      options = elem(dependency, tuple_size(dependency) - 1),
+      is_list(options) and Keyword.take(options, ~w(path git github in_umbrella)a) == [],
+      repo = Enum.join([options[:repo] || "hexpm" | List.wrap(options[:organization])], ":"),
+      repo != "hexpm" and on_hub?.(repo),
+      do: {repo, to_string(options[:hex] || elem(dependency, 0))}
+
+# With its own cache, Hex would hide a failure.
+Hex.Registry.Server.open(check_version: false, registry_path: Path.join(__DIR__, "cache"))
+
+if sample == nil do
+  case Hex.Repo.get_package("hexpm", "hex_core", nil) do
+    {:ok, {status, _, _}} when status in [200, 404, 502, 503, 504] -> :ok
+    {:ok, {status, _, _}} -> Mix.raise("The request returned HTTP #{status}.")
+    error -> Mix.raise("The request failed: #{inspect(error)}")
+  end
+end
+
+entries = for {repo, name} <- Enum.uniq([{"hexpm", sample} | private]), name, do: {repo, name}
+
+try do
+  Hex.Registry.Server.prefetch(entries)
+  for {repo, name} <- entries, do: {:ok, _} = Hex.Registry.Server.versions(repo, name)
+  report.("verified #{Hex.version()}")
+catch
+  # Hex has printed the cause.
+  :exit, _ -> :ok
+  :error, {:badmatch, :error} -> :ok
+end
+
+System.halt()

@@ -1,0 +1,223 @@
+# Plans the edits of mix projects, and writes no project file. It evaluates each file before and
+# after an edit, and rejects an edit that changes anything else.
+defmodule HexHub.Edits do
+  @environments [:dev, :test, :prod]
+
+  def plan({:selector, project, file, candidates}) do
+    original = with {:ok, text} <- File.read(file), do: text, else: (_ -> "import Config\n")
+    path = Path.expand(file)
+
+    in_project(project, fn ->
+      attempt(fn -> load_project(File.read!("mix.exs")) end)
+      load = &Config.Reader.eval!(path, &1, env: Mix.env(), target: Mix.target())
+
+      candidates
+      |> Stream.map(&format_like(original, &1, path))
+      |> Enum.find(:manual, &preserves?(load, original, &1, fn config -> config end))
+    end)
+  end
+
+  # Returns the source after each option, which includes the earlier ones.
+  def plan({:options, project, options}) do
+    in_project(project, fn ->
+      {results, _} =
+        Enum.map_reduce(options, File.read!("mix.exs"), fn {keys, code}, source ->
+          result = with :error <- attempt(fn -> add_option(source, keys, code) end), do: :manual
+          {result, if(is_binary(result), do: result, else: source)}
+        end)
+
+      results
+    end)
+  end
+
+  defp in_project(file, function), do: File.cd!(Path.dirname(file), function)
+
+  defp add_option(source, [section, key] = keys, code) do
+    config = load_project(source)
+    {value, _} = Code.eval_string(code)
+    current = config[section][key]
+
+    cond do
+      section == :package and (config[:package] == nil or current != nil) -> :unneeded
+      current == value -> :unneeded
+      section == :aliases and List.first(List.wrap(current)) == hd(value) -> :unneeded
+      current == nil -> try_option(source, keys, code, value)
+      section == :aliases -> try_option(source, keys, inspect(hd(value)), [hd(value) | current])
+      true -> :manual
+    end
+  end
+
+  defp try_option(source, [section, key] = keys, code, value) do
+    encoder = &{:ok, {:literal, &2, [&1]}}
+    tree = Code.string_to_quoted!(source, columns: true, literal_encoder: encoder)
+    edited = format_like(source, insert(source, tree, {:project, [], []}, keys, code), "mix.exs")
+    expect = &Keyword.put(&1, section, Keyword.put(Enum.to_list(&1[section] || []), key, value))
+    if preserves?(&load_project/1, source, edited, expect), do: edited, else: :manual
+  end
+
+  # Inserts `code` at the start of the innermost list that exists along `keys`.
+  defp insert(source, tree, expression, keys, code) do
+    {:literal, position, [elements]} = find_list(expression, tree)
+
+    case for {{:literal, _, [key]}, value} <- elements, key == List.first(keys), do: value do
+      [value | _] ->
+        insert(source, tree, value, tl(keys), code)
+
+      [] ->
+        {above, [line | below]} = Enum.split(String.split(source, "\n"), position[:line] - 1)
+        {left, right} = String.split_at(line, position[:column])
+        rest = Enum.join([right | below], "\n")
+        [space] = Regex.run(~r/\A\s*/, rest)
+        comma = if space == "", do: ", ", else: ","
+        entry = entry(keys, code) <> if(elements == [], do: "", else: comma)
+        Enum.join(above ++ [left], "\n") <> space <> entry <> rest
+    end
+  end
+
+  defp entry([], code), do: code
+  defp entry([key], code), do: "#{String.trim_leading(inspect(key), ":")}: #{code}"
+  defp entry([key | rest], code), do: entry([key], "[#{entry(rest, code)}]")
+
+  defp find_list({:literal, _, [elements]} = list, _) when is_list(elements), do: list
+  defp find_list({:__block__, _, expressions}, tree), do: find_list(List.last(expressions), tree)
+
+  defp find_list({operator, _, [left, _]}, tree) when operator in [:++, :|>],
+    do: find_list(left, tree)
+
+  defp find_list({:@, _, [attribute]}, tree), do: find_list(attribute, tree)
+
+  # A function, attribute or variable with one definition. Removing that ends any recursion.
+  defp find_list({name, _, _}, tree) when is_atom(name) do
+    {rest, [body]} =
+      Macro.prewalk(tree, [], fn
+        {kind, _, [{^name, _, _}, [{_, body}]]}, found when kind in [:def, :defp] ->
+          {body, [body | found]}
+
+        {:@, _, [{^name, _, [body]}]}, found ->
+          {nil, [body | found]}
+
+        {:=, _, [{^name, _, nil}, body]}, found ->
+          {nil, [body | found]}
+
+        other, found ->
+          {other, found}
+      end)
+
+    find_list(body, rest)
+  end
+
+  defp load_project(source) do
+    Mix.ProjectStack.clear_stack()
+    Code.compile_string(source, Path.expand("mix.exs"))
+    project = Mix.Project.get!()
+    application = function_exported?(project, :application, 0) && project.application()
+    project.project() ++ [application: application]
+  end
+
+  # An environment can fail to load, as `prod` does without its secrets, but not all of them.
+  defp preserves?(load, original, edited, expect) do
+    expected = fn -> settings(fn -> expect.(load.(original)) end) end
+    before = expected.()
+    changed = differences(before, settings(fn -> load.(edited) end))
+
+    # A value such as the current time differs without an edit.
+    Enum.any?(@environments, &(before[[&1]] != :error)) and
+      (changed == [] or changed -- differences(before, expected.()) == [])
+  end
+
+  defp differences(first, second) do
+    for {path, _} <- Map.merge(first, second),
+        Map.fetch(first, path) != Map.fetch(second, path),
+        do: path
+  end
+
+  defp settings(load) do
+    current = Mix.env()
+
+    found =
+      for env <- @environments, Mix.env(env), pair <- flatten(attempt(load), [env]), do: pair
+
+    Mix.env(current)
+    Map.new(found)
+  end
+
+  # Functions and regular expressions differ between two evaluations.
+  defp flatten(value, path) do
+    cond do
+      is_function(value) ->
+        [{path, :function}]
+
+      is_struct(value, Regex) ->
+        [{path, inspect(value)}]
+
+      value in [[], {}, %{}] ->
+        [{path, value}]
+
+      Keyword.keyword?(value) ->
+        Enum.flat_map(
+          Keyword.keys(value),
+          &flatten(Keyword.get_values(value, &1) |> List.to_tuple(), [&1 | path])
+        )
+
+      is_map(value) ->
+        Enum.flat_map(Map.to_list(value), fn {key, item} -> flatten(item, [key | path]) end)
+
+      is_tuple(value) ->
+        Enum.flat_map(0..(tuple_size(value) - 1), &flatten(elem(value, &1), [&1 | path]))
+
+      is_list(value) ->
+        flatten({hd(value), tl(value)}, path)
+
+      true ->
+        [{path, value}]
+    end
+  end
+
+  # Formatting a file that was not formatted would change other lines.
+  defp format_like(original, edited, file) do
+    with true <-
+           attempt(fn -> format(original, file) end) == String.replace(original, "\r\n", "\n"),
+         formatted when is_binary(formatted) <- attempt(fn -> format(edited, file) end) do
+      formatted
+    else
+      _ -> edited
+    end
+  end
+
+  # `mix format` needs the dependencies, which cannot be fetched before the setup.
+  defp format(source, file) do
+    settings =
+      Enum.find(
+        ["../.formatter.exs", "../../.formatter.exs"],
+        &File.regular?(Path.expand(&1, file))
+      )
+
+    {options, _} = if settings, do: Code.eval_file(Path.expand(settings, file)), else: {[], []}
+    options = [file: Path.expand(file), extension: ".exs"] ++ options
+    source = String.replace(source, "\r\n", "\n")
+
+    plugins =
+      for plugin <- options[:plugins] || [],
+          Code.ensure_loaded?(plugin) and
+            ".exs" in List.wrap(plugin.features(options)[:extensions]),
+          do: plugin
+
+    if plugins == [],
+      do: IO.iodata_to_binary([Code.format_string!(source, options), "\n"]),
+      else: Enum.reduce(plugins, source, & &1.format(&2, options))
+  end
+
+  defp attempt(function) do
+    function.()
+  catch
+    _, _ -> :error
+  end
+end
+
+Mix.start()
+Mix.Local.append_archives()
+Code.compiler_options(ignore_module_conflict: true)
+Enum.each(Path.wildcard("_build/dev/lib/*/ebin"), &Code.append_path/1)
+requests = :erlang.binary_to_term(File.read!(Path.join(__DIR__, "input")))
+results = Enum.map(requests, &HexHub.Edits.plan/1)
+File.write!(Path.join(__DIR__, "result"), :erlang.term_to_binary(results))

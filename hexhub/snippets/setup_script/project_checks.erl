@@ -1,0 +1,80 @@
+%%% The checks of a project's files, for the setup and the status command
+
+describe_selection(Projects, Dir) ->
+    Selecting = [Project || Project <- Projects, has_selector(Project)],
+    print("Selected by:   ~ts", [case {is_machine_wide(Dir), lists:usort([File || #{selector := File} <- Selecting])} of
+                                     {true, _} -> "the environment, for every project";
+                                     {_, []} -> "nothing in this directory";
+                                     {_, Files} -> lists:join(", ", Files)
+                                 end]),
+    [Project || #{tool := mix, file := File} = Project <- Selecting,
+                has_old_selector(Project) orelse not matches(code(File), "\\bloadconfig\\b")] == [] orelse
+        warn("This project lacks the current lines for editors and CI. To add them, run: ~ts", [saved_command(Dir)]).
+
+%% Behind an air gap, the environment selects the profile, and HUB_PROFILE=off skips the selector.
+active_selectors(Projects) ->
+    [Project || os:getenv("HUB_PROFILE") /= "off", Project <- Projects].
+
+other_hub_problems(Projects) ->
+    ["This project selects another hub. Use that hub's setup. If that is a former host name of this hub, "
+     "ask an administrator to add it to HEXHUB_ALTERNATE_URLS, and run the command on " ?HUB "/setup again."
+     || selects_other_hub(Projects)].
+
+project_problems([], _, _) ->
+    [];
+project_problems(Projects, Dir, Profile) ->
+    MachineWide = is_machine_wide(Dir),
+    {Selecting, Others} = lists:partition(fun(Project) -> has_selector(Project) end, Projects),
+    lists:usort([format("This project has private dependencies, but ~ts does not select the profile. "
+                        "~p would use hex.pm. Run: ~ts", [File, Tool, saved_command(Dir)])
+                 || not MachineWide, #{tool := Tool, selector := File} = Project <- Others,
+                    has_private_dependencies(Project, Profile)]) ++
+        [format("~ts sets api_url without a selector, so signing in would replace your hex.pm sign-in. Run: ~ts",
+                [File, saved_command(Dir)])
+         || not MachineWide, #{tool := mix, file := File} <- Others, pins_api_url(File)] ++
+        variable_path_problems([Project || not MachineWide, Project <- Projects,
+                                           has_selector(Project) orelse has_private_dependencies(Project, Profile)]) ++
+        [Problem || MachineWide orelse Selecting /= [], Problem <- mirror_problems()] ++
+        [format("~ts replaces the profile's repositories. Remove the word replace from its repos term.", [File])
+         || #{tool := rebar3, file := File} <- Selecting ++ [Other || MachineWide, Other <- Others],
+            {hex, Hex} <- terms(File), {repos, replace, _} <- Hex] ++
+        [format("~ts overrides the profile. Unset it.", [Name]) || MachineWide, Name <- stray_variables()].
+
+%% A mirror replaces the hub's URL, and a trusted one receives its key.
+mirror_problems() ->
+    [format("The ~ts in mix.exs overrides the profile. Remove it.", [Name])
+     || Name <- ["mirror_url", "trusted_mirror_url"], matches(code("mix.exs"), ["\\b", Name, ":\\s"])].
+
+has_private_dependencies(#{tool := Tool, file := File} = Project, #{organizations := Organizations, vendors := Vendors}) ->
+    Files = build_files(Project),
+    lists:any(fun(Name) ->
+        case Tool of
+            rebar3 ->
+                lists:any(fun(Config) -> lists:member(Name, rebar3_repositories(Config)) end, Files);
+            mix ->
+                Quoted = ["[\":](\\w+:)?\\Q", Name, "\\E\\b"],
+                matches([code(Source) || Source <- Files], ["((repo|organization):|@\\w*(repo|org)\\w*)\\s+", Quoted]) orelse
+                    matches(read(beside(File, "mix.lock")), ["\\], ", Quoted])
+        end
+    end, Organizations ++ [Name || #{name := Name} <- Vendors]).
+
+%% rebar3's files do not record a dependency's repository, so only the hub can identify a private one.
+unlisted_organization_problems(Projects, #{organizations := Organizations} = Profile) ->
+    UsesDefault = fun(Project) ->
+        maps:get(default_organizations, Profile) /= [] andalso
+            (has_selector(Project) orelse is_profile(os:getenv("REBAR_GLOBAL_CONFIG_DIR", "")))
+    end,
+    Unlisted = [{File, Package}
+                || #{tool := rebar3, file := File} = Project <- Projects, not UsesDefault(Project),
+                   not lists:any(fun(Name) -> lists:member(Name, Organizations) end, rebar3_repositories(File)),
+                   Config <- build_files(Project), Package <- rebar3_packages(Config)],
+    [format("~ts is a package of ~ts, but ~ts lists no organization. To use it, run: ~ts setup ~ts",
+            [Package, Organization, File, saved_command(default_directory()), Organization])
+     || Unlisted /= [], Organization <- Organizations, Contains <- [package_test(Organization, Profile)],
+        {File, Package} <- lists:usort(Unlisted), Contains(Package)].
+
+package_test(Organization, #{packages := Named}) when is_map_key(Organization, Named) ->
+    fun(Package) -> lists:member(Package, maps:get(Organization, Named)) end;
+package_test(Organization, #{key := Key}) ->
+    Names = package_names(Organization, Key),
+    fun(Package) -> binary:match(Names, <<10, (byte_size(Package)), Package/binary>>) /= nomatch end.

@@ -1,0 +1,150 @@
+"""The setup and `status` succeed only if mix or rebar3 can fetch, with their own trust and version."""
+
+import shutil
+
+import pytest
+
+from hexhub.snippets import setup_script
+from tests.end_to_end.test_complete_setup import replace_in
+from tests.end_to_end.used_laptop import HUB, SAVED, Laptop, running_world
+from tests.hexhub.http import certificates
+from tests.support import setup_page
+
+
+@pytest.fixture(scope="module", params=["oldest", "current"])
+def world(request, tmp_path_factory):
+    with running_world(tmp_path_factory.mktemp("world"), request.param) as world:
+        yield world
+
+
+@pytest.fixture
+def laptop(world, tmp_path):
+    return Laptop(world, tmp_path)
+
+
+def assert_both_fail(laptop, *messages):
+    for command in ("status", "--no-install"):
+        output = laptop.try_run(f"{SAVED} {command}")
+        assert (output.code, "succeeded" in output.text) == (1, False), output.text
+        assert all(each in output.text for each in messages), output.text
+        assert "UNSAFE" not in output.text
+
+
+def test_a_client_that_rejects_the_signature_fails_despite_its_cache(world, laptop):
+    assert laptop.set_up().count("fetched and verified") == 2
+    assert not any("tarballs" in each.path for each in laptop.requests)
+    laptop.assert_uses(HUB)
+    hub = world.network.servers[HUB]
+
+    def other_signature(request):
+        if request.headers["user-agent"] == "hexhub-setup":
+            return hub(request)
+        return (
+            200,
+            {},
+            world.registry.files[request.path.removeprefix("/repo").replace("s/acme", "")],
+        )
+
+    with world.network.replaced(HUB, other_signature):
+        versions = setup_script.NEWEST_HEX, setup_script.NEWEST_REBAR3
+        assert_both_fail(laptop, *(f"{each} is the newest version" for each in versions))
+        printed = laptop.run(f"{SAVED} --no-install --no-check")
+    assert ("no fetch was checked" in printed, "succeeded" in printed) == (True, False)
+
+
+def test_a_project_that_mix_cannot_fetch_fails(laptop):
+    laptop.run("rm rebar.config")
+    laptop.set_up()
+    for old, new, message in (
+        ('repo: "acme"', 'repo: "oban"', 'Unknown repository "oban"'),
+        (":ex_core", ":ex_cora", "that your API key can fetch it"),
+    ):
+        replace_in(laptop.directory / "mix.exs", old, new)
+        assert_both_fail(laptop, message)
+        replace_in(laptop.directory / "mix.exs", new, old)
+
+    laptop.run("mix hex.config https_proxy http://127.0.0.1:1")
+    laptop.run('cd; mix hex.config https_proxy "$https_proxy"')
+    output = laptop.try_run(f"unset https_proxy HTTPS_PROXY; {SAVED} status")
+    assert (output.code, "tool's proxy settings" in output.text) == (1, True), output.text
+
+
+def test_a_hub_without_public_packages_is_still_contacted(world, laptop):
+    with world.restarted(UPSTREAM_ENABLED="false"):
+        setup = setup_page.with_options(world.block("rebar3, Laptop: Run once"), "--yes")
+        assert laptop.run(f"export HUB_KEY={world.key()}\n{setup}").count("reached the hub") == 2
+
+
+def test_a_version_manager_without_a_default_version(world, laptop):
+    for name in ("mix", "elixir", "rebar3"):
+        program = shutil.which(name, path=laptop.environment["PATH"])
+        laptop.write(f"shims/{name}", f'#!/bin/sh\ntest -f .tool-versions && exec {program} "$@"\n')
+    laptop.run(
+        'chmod +x ~/shims/*; touch .tool-versions; mkdir ~/mix; cp -rL "$MIX_HOME/archives" ~/mix'
+    )
+    laptop.environment["MIX_HOME"] = f"{laptop.home}/mix"
+    laptop.environment["PATH"] = f"{laptop.home}/shims:{laptop.environment['PATH']}"
+    laptop.run('mix local.rebar rebar3 "$MIX_REBAR3" --force')
+
+    setup = world.block("mix, Laptop: Run once").replace("--no-install", "--yes")
+    assert laptop.run(f"export HUB_KEY={world.key()}\n{setup}").count("and verified") == 2
+
+    outside = laptop.enter(".").try_run(f"{SAVED} status")
+    assert (outside.code, "No fetch was checked" in outside.text) == (1, True)
+
+
+def trust_in_system(laptop, *files):
+    """Replace the system's store for every Erlang that the laptop starts."""
+    store = laptop.home.with_name("system.pem")
+    store.write_text("".join(each.read_text() for each in files))
+    laptop.environment["ERL_AFLAGS"] = f"""-eval 'public_key:cacerts_load("{store}")'"""
+
+
+@pytest.mark.parametrize("variable", ["", "unset HEX_CACERTS_PATH"])
+def test_a_private_ca_that_the_system_trusts(world, laptop, variable):
+    trust_in_system(laptop, world.network.authority)
+    setup = setup_page.with_options(world.block("mix, Laptop: Run once"), "--yes")
+
+    laptop.run(f"rm -r ~/.config; export HUB_KEY={world.key()}\n{variable}\n{setup}")
+
+    del laptop.environment["HEX_CACERTS_PATH"]
+    laptop.assert_uses(HUB)
+
+
+@pytest.mark.parametrize(
+    "command", ["mix help deps", "rebar3 version", f". ~/.hexhub/{HUB}/env.sh", "SETUP"]
+)
+def test_a_root_that_the_system_removes_leaves_every_bundle(world, laptop, tmp_path, command):
+    roots = []
+    for name in ("removed", "retained"):
+        (tmp_path / name).mkdir()
+        roots.append(certificates.write_with_authority(tmp_path / name, "a.test", issuer=name)[0])
+    trust_in_system(laptop, *roots)
+    texts = [each.read_text() for each in (*roots, world.network.authority)]
+    laptop.write("all.pem", "".join(texts))
+    laptop.environment |= {"HEX_CACERTS_PATH": f"{laptop.home}/all.pem", "HUB_KEY": world.key()}
+    setup = setup_page.with_options(world.block("mix, Laptop: Run once"), "--yes")
+    laptop.run(f"rm -r ~/.config\n{setup}")
+    bundles = laptop.profile / "cacerts.pem", laptop.home / ".config/rebar3/hexhub.pem"
+    assert all(texts[0] in bundle.read_text() for bundle in bundles)
+
+    trust_in_system(laptop, roots[1])
+    laptop.run(command.replace("SETUP", setup))
+
+    for bundle in bundles:
+        assert [text in bundle.read_text() for text in texts] == [False, True, True]
+
+
+def test_a_certificate_for_another_host_is_rejected(world, laptop):
+    world.network.servers["unlisted.test"] = world.network.servers[HUB]
+    laptop.run(f"curl -fsS https://{HUB}/hexhub-setup | sed s/{HUB}/unlisted.test/ > script")
+    output = laptop.try_run("escript script --public --no-install")
+    assert (output.code, "tls_alert" in output.text, laptop.requests) == (1, True, [])
+
+
+def test_undo_retains_a_restored_cache(world, laptop):
+    laptop.write("job/packages/own.txt", "")
+    setup = world.block("mix, CI: Run").partition("--machine")[0]
+    laptop.run(f"export HUB_KEY={world.key()}\n{setup} --machine --dir ~/job")
+    laptop.run("escript ~/job/hexhub-setup undo")
+    assert [each.name for each in (laptop.home / "job").rglob("*")] == ["packages", "own.txt"]

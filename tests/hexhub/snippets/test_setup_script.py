@@ -1,0 +1,224 @@
+"""The setup script without a hub: static checks, crashes, project discovery and edits."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from hexhub.snippets import setup_script
+from tests.end_to_end import hex_clients, rebar3
+from tests.end_to_end.clean import Machine
+from tests.support.setup_page import selector_of_0_6_0
+
+pytestmark = pytest.mark.release
+
+URL, FORMER = "https://hexhub.platform.internal.example.com", "https://old.test"
+SOURCES = Path(setup_script.__file__).parent
+TEST_COMMANDS = """
+command(["projects"], _, _) -> [print("~ts ~ts", [F, S]) || #{file := F, selector := S} <- projects()];
+command(["edit" | Names], Dir, Options) ->
+    offer_selectors(projects(), [], Dir, #{key => nil, organizations => [utf8(N) || N <- Names]}, Options);
+command(["crash", Secret], _, _) -> hex_repositories(#{key => Secret});
+"""
+EDIT = "escript ~/script edit acme --yes"
+PIN, ALIAS = f'api_url: "{URL}/api"', '"deps.get": ["loadconfig", "deps.get"]'
+REPOS = '{repos, [#{name => <<"hexpm:acme">>}]}'
+
+
+@pytest.fixture(params=["oldest", "current"])
+def machine(request, tmp_path):
+    home = hex_clients.require(request.param).home
+    path = f"{home / 'bin'}:{rebar3.path_with(request.param)}"
+    machine = Machine(tmp_path, tmp_path / "shop", {"MIX_HOME": str(home), "PATH": path})
+    machine.directory.mkdir()
+    source, first = setup_script.render(URL, "", None, [FORMER]), 'command(["help"]'
+    (tmp_path / "original").write_text(source)
+    (tmp_path / "script").write_text(source.replace(first, TEST_COMMANDS + first))
+    return machine
+
+
+def write(machine, files):
+    for name, text in files.items():
+        (machine.directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (machine.directory / name).write_bytes(text.encode(errors="surrogateescape"))
+
+
+def read(machine, name):
+    return (machine.directory / name).read_bytes().decode(errors="surrogateescape")
+
+
+def module(body, name="Shop"):
+    return f"defmodule {name} do\nuse Mix.Project\n{body}\nend\n"
+
+
+def project(options="", functions=""):
+    return module(f"def project, do: [app: :shop{options}]\n{functions}")
+
+
+def test_the_script_compiles_without_warnings(machine):
+    machine.run(
+        "sed '1s/.*/-module(setup)./' ~/original > setup.erl\n"
+        "erlc -Werror +warn_shadow_vars +strong_validation setup.erl"
+    )
+
+
+def test_the_embedded_scripts_are_formatted_and_valid(machine):
+    files = [each for each in SOURCES.glob("*.exs") if each.name != setup_script.MIX_SELECTOR]
+    machine.run(f"mix format --check-formatted {' '.join(map(str, files))}")
+    for number, file in enumerate(SOURCES.glob("*.script")):
+        code = setup_script.render_file(file.name, URL)
+        head = f"-module(s{number}). -export([run/3]).\n"
+        arguments = "SCRIPT, CONFIG, Dir"
+        write(machine, {f"s{number}.erl": f"{head}run({arguments}) -> _ = [{arguments}],\n{code}"})
+    machine.run("erlc -Werror +strong_validation *.erl")
+
+
+def test_a_crash_names_its_location_without_arguments(machine):
+    output = machine.try_run("escript ~/script crash s3cret")
+
+    assert (output.code, "s3cret" in output.text) == (1, False)
+    (line,) = re.findall(r"in hex_repositories/1, defined in line (\d+)", output.text)
+    assert read(machine, "../script").splitlines()[int(line) - 1].startswith("hex_repositories(")
+
+
+CHILD = module('def project do\n[app: :a, config_path: "../../config/config.exs", deps: []]\nend')
+DISCOVERY = {
+    "empty": ({}, []),
+    "both tools": (
+        {"mix.exs": project(), "rebar.config": ""},
+        ["mix.exs config/config.exs", "rebar.config rebar.config.script"],
+    ),
+    "umbrella": (
+        {"mix.exs": project(', apps_path: "s"'), "s/a/mix.exs": CHILD, "s/b/mix.exs": project()},
+        [
+            "mix.exs config/config.exs",
+            "s/a/mix.exs config/config.exs",
+            "s/b/mix.exs s/b/config/config.exs",
+        ],
+    ),
+    "computed path": (
+        {"mix.exs": project(', config_path: Path.join("etc", "a.exs")')},
+        ["mix.exs etc/a.exs"],
+    ),
+    "commented path": (
+        {"mix.exs": project("", '# config_path: "a.exs"')},
+        ["mix.exs config/config.exs"],
+    ),
+    "rebar3 children with packages": (
+        {"apps/a/rebar.config": "{deps, [jsx]}.", "apps/b/rebar.config": "{deps, []}."},
+        ["rebar.config rebar.config.script", "apps/a/rebar.config apps/a/rebar.config.script"],
+    ),
+}
+
+
+@pytest.mark.parametrize("case", DISCOVERY)
+def test_project_discovery(machine, case):
+    files, expected = DISCOVERY[case]
+    write(machine, files)
+    assert machine.run("escript ~/script projects").strip().splitlines() == expected
+
+
+COMMENTED = "# def project, do: [app: :old]\n"
+LATIN_1 = "%% -*- coding: latin-1 -*-\n"
+EDITS = {
+    "plain": ("mix.exs", project(), f"[aliases: [{ALIAS}], hex: [{PIN}], app: :shop]"),
+    "hex options": ("mix.exs", project(', hex: [cooldown: "7d"]'), f'[{PIN}, cooldown: "7d"]'),
+    "comments": (
+        "mix.exs",
+        module(f"{COMMENTED}def project do\n[\n# Zoë\napp: :shop]\nend"),
+        f"{COMMENTED}def project do\n[\naliases: [{ALIAS}],\nhex: [{PIN}],\n# Zoë",
+    ),
+    "aliases in a function": (
+        "mix.exs",
+        project(", aliases: aliases()", "defp aliases, do: [a: fn _ -> ~r/a/ end]"),
+        f"do: [{ALIAS}, a:",
+    ),
+    "own alias": (
+        "mix.exs",
+        project(', aliases: ["deps.get": ["deps.get", "a"]]'),
+        '["loadconfig", "deps.get", "a"]',
+    ),
+    "library": (
+        "mix.exs",
+        module("@package []\ndef project, do: [app: :shop] ++ [] |> Keyword.put(:a, 1)").replace(
+            ":shop", ":shop, package: @package"
+        ),
+        '@package [organization: "acme"]',
+    ),
+    "own organization": (
+        "mix.exs",
+        project(', package: [organization: "zeta"]'),
+        'package: [organization: "zeta"]',
+    ),
+    "changing value": ("mix.exs", project(", built: System.os_time()"), PIN),
+    "keyword list": ("config/config.exs", "[shop: [a: 1]]\n", "end\n\n[shop: [a: 1]]\n"),
+    "secret in prod": (
+        "config/config.exs",
+        'import Config\r\nif config_env() == :prod, do: System.fetch_env!("NO")\r\n',
+        '("NO")\r\n\r\n# Select',
+    ),
+    "Latin-1": ("rebar.config.script", f'{LATIN_1}"Zo\udceb", CONFIG.', f"{LATIN_1}%% Select"),
+    "empty hex term": ("rebar.config", "{hex, []}.", f"{{hex, [{REPOS}]}}."),
+}
+
+
+def neighbors(file):
+    return {"mix.exs": project()} if file.endswith(".exs") else {"rebar.config": ""}
+
+
+@pytest.mark.parametrize("case", EDITS)
+def test_an_automatic_edit(machine, case):
+    file, source, expected = EDITS[case]
+    write(machine, neighbors(file) | {file: source})
+
+    printed = machine.run(EDIT)
+
+    assert expected in read(machine, file), printed
+    assert not re.search("still needs|was not changed", printed)
+
+
+MANUAL = {
+    "computed options": ("mix.exs", module("def project, do: Keyword.new(app: :shop)")),
+    "shared list": (
+        "mix.exs",
+        module("@a []\ndef project, do: [app: :shop, hex: @a, aliases: @a, docs: @a]"),
+    ),
+    "configuration that fails": ("config/config.exs", 'raise "no"\n'),
+    "nested hex term": ("rebar.config", "{profiles, [{a, [\n{hex, [b]}]}]}.\n{hex, [c]}.\n"),
+}
+
+
+@pytest.mark.parametrize("case", MANUAL)
+def test_an_unsafe_edit_is_left_to_the_user_and_fails_the_setup(machine, case):
+    file, source = MANUAL[case]
+    write(machine, neighbors(file) | {file: source})
+
+    output = machine.try_run(EDIT)
+
+    assert (output.code, read(machine, file)) == (1, source), output.text
+    assert f"Add the lines above to {file}" in output.text
+    machine.run("! grep -r api_url: .")
+
+
+@pytest.mark.parametrize("width", [80, 200])
+def test_edits_pass_the_formatter_and_are_not_repeated(machine, width):
+    machine.run(f"mix new . && sed -i 's/^\\[$/[line_length: {width},/' .formatter.exs")
+    machine.run(f"mix format && {EDIT} && mix format --check-formatted")
+    assert machine.run(EDIT).strip() == "This project selects the profile."
+
+
+@pytest.mark.parametrize(("url", "width"), [(URL, 80), (FORMER, 98)])
+def test_the_selector_of_0_6_0_is_upgraded_in_place(machine, url, width):
+    around = "import Config\n\n{}\nconfig :shop, a: 1\n"
+    files = {
+        ".formatter.exs": f'[inputs: ["config/*"], line_length: {width}]',
+        "mix.exs": project(f', hex: [api_url: "{url}/api"]'),
+        "config/config.exs": around.format(selector_of_0_6_0(url)),
+        "config/new.exs": around.format(setup_script.render_file("selector.exs", url)),
+    }
+    write(machine, files)
+
+    machine.run(f"HUB_PROFILE=off mix format && {EDIT}")
+
+    assert read(machine, "config/config.exs") == read(machine, "config/new.exs")
+    assert read(machine, "mix.exs").count("api_url") == 1
