@@ -58,16 +58,24 @@ fetch_with(rebar3, Rebar3, _, Sample, Dir, Profile) ->
         Stored = [Row || Index <- filelib:wildcard("cache/**/packages.idx", Work),
                          {ok, Table} <- [ets:file2tab(path(Work, Index))], Rows <- [ets:tab2list(Table)],
                          ets:delete(Table), Row <- Rows, element(3, element(2, Row)) == <<"hexpm">>],
-        Cause = re:replace(lists:last(re:split([Output, "\n"], "get_package (?:request )?failed")), "\\A: |\\n +", "", [global]),
+        Cause = rebar3_cause(Output),
         case Stored /= [] orelse (Sample == nil andalso matches(Cause, "\\A\\{ok,\\{(404|50\\d)")) of
             true -> report_fetch("rebar3", Sample);
             false ->
                 case filelib:is_regular(path(Work, "started")) of
-                    true -> fetch_failure(rebar3, hd(re:split(Cause, "\\n.*Failed to update")), Dir, Profile);
+                    true -> fetch_failure(rebar3, Cause, Dir, Profile);
                     false -> unavailable
                 end
         end
     end).
+
+%% Older versions describe a bad signature as a deprecated format, and advise disabling the check.
+rebar3_cause(Output) ->
+    Last = lists:last(re:split([Output, "\n"], "get_package (?:request )?failed:? ")),
+    case matches(Output, "record format that has been deprecated") of
+        true -> "The registry entry is unverified.";
+        false -> re:replace(Last, "\\n +|\\n.*Failed to update(?s).*", "", [global])
+    end.
 
 report_fetch(Client, nil) -> print("~ts reached the hub, which has no public package to verify now.", [Client]);
 report_fetch(Client, Sample) -> print("~ts fetched and verified the registry entry of ~ts.", [Client, Sample]).

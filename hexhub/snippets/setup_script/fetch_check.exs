@@ -50,14 +50,23 @@ end
 
 entries = for {repo, name} <- Enum.uniq([{"hexpm", sample} | private]), name, do: {repo, name}
 
+Process.monitor(Hex.Registry.Server)
+
 try do
   Hex.Registry.Server.prefetch(entries)
   for {repo, name} <- entries, do: {:ok, _} = Hex.Registry.Server.versions(repo, name)
   report.("verified #{Hex.version()}")
 catch
-  # Hex has printed the cause.
-  :exit, _ -> :ok
-  :error, {:badmatch, :error} -> :ok
+  # Hex prints most causes. Older versions raise a signature error in the server instead.
+  :exit, _ ->
+    receive do
+      {:DOWN, _, _, _, {%Mix.Error{message: message}, _}} -> IO.puts(message)
+    after
+      100 -> :ok
+    end
+
+  :error, {:badmatch, :error} ->
+    :ok
 end
 
 System.halt()
