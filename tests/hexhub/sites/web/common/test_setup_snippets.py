@@ -70,7 +70,7 @@ async def test_publish_commands_default_to_a_private_repository(hub):
     ):
         for path in pages:
             blocks = re.findall(r"<pre.*?</pre>", (await browser.get(path)).text, re.DOTALL)
-            commands = re.findall(r"hex\.publish.*", re.sub("<[^>]+>", "", "\n".join(blocks)))
+            commands = re.findall(r"mix hex\.publish.*", re.sub("<[^>]+>", "", "\n".join(blocks)))
             assert commands, path
             assert all(f"--organization {organization}" in each for each in commands), path
     assert (await Browser(hub).get("/help/publishing?repository=zeta")).status == 404
