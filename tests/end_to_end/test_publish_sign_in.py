@@ -28,6 +28,7 @@ def test_a_library_is_published_privately_and_signing_out_revokes_the_session(
     setup = setup_page.with_options(world.block("mix, Laptop: Run once"), "--yes")
     assert laptop.sign_in(f"rm rebar.config; {setup} && mix deps.get")[0] == 0
 
+    assert "1.0.0" in laptop.run(f"cd; {SAVED} run mix hex.info ex_core --organization acme")
     world.network.requests.clear()
     code, printed = laptop.sign_in(f"yes | HEX_OTP={world.account.code} mix hex.publish")
 

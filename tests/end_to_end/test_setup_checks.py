@@ -1,6 +1,8 @@
 """The setup and `status` succeed only if mix or rebar3 can fetch, with their own trust and version."""
 
+import re
 import shutil
+import threading
 
 import pytest
 
@@ -73,6 +75,48 @@ def test_a_hub_without_public_packages_is_still_contacted(world, laptop):
     with world.restarted(UPSTREAM_ENABLED="false"):
         setup = setup_page.with_options(world.block("rebar3, Laptop: Run once"), "--yes")
         assert laptop.run(f"export HUB_KEY={world.key()}\n{setup}").count("reached the hub") == 2
+
+
+def test_an_unavailable_upstream_does_not_stop_the_setup(world, laptop):
+    hub, finished = world.network.servers[HUB], threading.Event()
+
+    def hanging(request):
+        if re.fullmatch(r"/repo/(names|packages/\w+)", request.path):
+            finished.wait()
+        return hub(request)
+
+    with world.network.replaced(HUB, hanging):
+        try:
+            assert laptop.set_up().count("reached the hub") == 2
+        finally:
+            finished.set()
+
+
+def test_a_project_with_its_own_loadconfig_alias_is_checked(laptop):
+    alias = 'aliases: [loadconfig: [&Mix.Task.run("loadconfig", &1)], '
+    replace_in(laptop.directory / "mix.exs", "aliases: [", alias)
+    assert laptop.set_up().count("fetched and verified") == 2
+
+
+def test_a_public_library_is_not_made_private(laptop):
+    laptop.set_up()
+    laptop.add_project("native", "", "")
+    assert "is a public package" in laptop.run(f"{SAVED} --yes --no-install")
+    assert "organization" not in (laptop.directory / "mix.exs").read_text()
+
+
+def test_a_rebar3_organization_that_the_key_lacks_fails(laptop):
+    laptop.set_up()
+    replace_in(laptop.directory / "rebar.config", "[#", '[#{name => <<"hexpm:zeta">>}, #')
+    assert_both_fail(laptop, "lists hexpm:zeta")
+
+
+def test_an_allowlist_without_packages_does_not_stop_the_setup(world, laptop):
+    world.hubs[HUB].command("rules", "deny", "*")
+    try:
+        assert laptop.set_up().count("reached the hub") == 2
+    finally:
+        world.hubs[HUB].command("rules", "remove", "deny *")
 
 
 def test_a_version_manager_without_a_default_version(world, laptop):

@@ -35,6 +35,11 @@ STRAY_VARIABLES = (
     *("HEX_REPOS_KEY", "HEX_API", "HEX_UNSAFE_REGISTRY", "HEX_NO_VERIFY_REPO_ORIGIN"),
 )
 """These redirect a request, replace its credential, or turn off signature verification."""
+READING_TASKS = (
+    "^(?!.*hex[.](publish|retire))(do )?"
+    "hex[.](info|search|docs|package|outdated|user whoami|owner (list|packages))"
+)
+"""Matches the arguments with which mix only reads the API, and so receives a laptop's key."""
 
 
 def profile_name(url: str) -> str:
@@ -71,6 +76,7 @@ def render_file(
         "NAMES": " ".join(dict.fromkeys(map(profile_name, urls))),
         "NEWEST_HEX": NEWEST_HEX,
         "NEWEST_REBAR3": NEWEST_REBAR3,
+        "READING_TASKS": READING_TASKS,
         "CLIENT_ID": oauth_clients.SETUP.client_id,
         "GIT_LOGIN": git_names.NETRC_LOGIN,
         "STRAY_VARIABLES": " ".join(STRAY_VARIABLES),

@@ -23,11 +23,24 @@ offer_selectors(Projects, Names, Dir, #{organizations := Organizations} = Profil
     Remaining = offer_edits(Edits, "Add these lines to this project?", Options),
     %% The content of these edits includes the earlier ones.
     lists:any(fun(#{content := Content}) -> Content /= manual end, Remaining) orelse
-        offer_edits(Private, "Always publish to this organization, and never publicly?", Options),
+        offer_edits([unless_public(Edit, Profile) || Edit <- Private],
+                    "Always publish to this organization, and never publicly?", Options),
     Required = lists:uniq([File || #{kind := required, file := File} <- Remaining]),
     Required == [] orelse is_machine_wide(Dir) orelse
         fail("The profile was saved, but the setup is incomplete. Add the lines above to ~ts, and run it again.",
              [lists:join(", ", Required)]).
+
+%% A library that is already public must not move because of --yes. Its name is not sent, because
+%% the hub would request an unpublished one from its upstream.
+unless_public(#{file := File, lines := Lines} = Edit, #{key := Key, sample_packages := [_ | _]}) ->
+    Declared = re:run(code(File), "(?:\\b(?:app|name):|@app\\w*)\\s+[:\"](\\w+)", [global, {capture, [1], binary}]),
+    case [Name || {match, Found} <- [Declared], Names <- try_payload("/repo/names", Key),
+                  [Name] <- Found, lists_package(Names, Name)] of
+        [] -> Edit;
+        [Name | _] -> edit(organization, File, ["# ", Name, " is a public package. Add this only to a private fork.\n", Lines], manual)
+    end;
+unless_public(Edit, _) ->
+    Edit.
 
 %% Returns the edits that were not applied.
 offer_edits(Edits, Question, Options) ->

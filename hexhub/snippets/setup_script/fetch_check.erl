@@ -1,5 +1,8 @@
 %%% A request by mix or rebar3. Their proxy, trust store and version differ from this script's.
 
+%% No package can have this name, so the hub returns 404 without its upstream.
+-define(NO_PACKAGE, <<"hexhub-check">>).
+
 %% Returns `ok`, `{failed, Message}`, or `{unchecked, Reason}` if no tool can run.
 %% Each of `Projects` is checked with its own tool. Without any, the first available tool checks the profile.
 check_fetch(_, _, _, #{"--no-check" := _}) ->
@@ -29,16 +32,13 @@ check_fetch(Projects, Dir, Profile, _) ->
     end.
 
 fetch_with(mix, Mix, InProject, Sample, Dir, Profile) ->
-    Input = term_to_binary(#{sample => Sample, urls => [utf8(Url) || Url <- hub_urls()]}),
-    with_files(Dir, [no_project(), {"check.exs", embedded("fetch_check.exs")}, {"input", Input}], fun(Work) ->
-        Variables =
-            case InProject of
-                true -> [];
-                false -> [{"MIX_EXS", path(Work, "mix.exs")} | selection(Dir)]
-            end,
+    Input = term_to_binary(#{sample => Sample, no_package => ?NO_PACKAGE, in_project => InProject,
+                             urls => [utf8(Url) || Url <- hub_urls()]}),
+    with_files(Dir, [{"check.exs", embedded("fetch_check.exs")}, {"input", Input}], fun(Work) ->
+        Variables = [{"MIX_EXS", path(Work, "check.exs")} | [Each || not InProject, Each <- selection(Dir)]],
         %% The variable is set only for the setup, so later commands must work without it.
         Unset = [{"HEX_CACERTS_PATH", false} || not is_machine_wide(Dir)],
-        Output = capture([Mix, "loadconfig", path(Work, "check.exs")], [{"HEX_OFFLINE", "0"}] ++ Unset ++ Variables),
+        Output = capture([Mix, "loadconfig"], [{"HEX_OFFLINE", "0"}] ++ Unset ++ Variables),
         case read(path(Work, "result")) of
             <<"verified ", Version/binary>> -> report_fetch(["Hex ", Version], Sample);
             <<"no Hex">> -> unavailable;
@@ -48,7 +48,7 @@ fetch_with(mix, Mix, InProject, Sample, Dir, Profile) ->
     end);
 %% No release has this version, so rebar3 fetches and verifies only the registry entry.
 fetch_with(rebar3, Rebar3, _, Sample, Dir, Profile) ->
-    Name = case Sample of nil -> <<"hex_core">>; _ -> Sample end,
+    Name = case Sample of nil -> ?NO_PACKAGE; _ -> Sample end,
     Files = [{"rebar.config", ["{deps, [{sample, \"0.0.0-absent\", {pkg, '", Name, "'}}]}.\n{hexhub_check, true}.\n"]},
              {"rebar.config.script", "ok = file:set_cwd(filename:dirname(SCRIPT)), file:write_file(started, []), CONFIG.\n"}],
     with_files(Dir, Files, fun(Work) ->
@@ -59,7 +59,7 @@ fetch_with(rebar3, Rebar3, _, Sample, Dir, Profile) ->
                          {ok, Table} <- [ets:file2tab(path(Work, Index))], Rows <- [ets:tab2list(Table)],
                          ets:delete(Table), Row <- Rows, element(3, element(2, Row)) == <<"hexpm">>],
         Cause = rebar3_cause(Output),
-        case Stored /= [] orelse (Sample == nil andalso matches(Cause, "\\A\\{ok,\\{(404|50\\d)")) of
+        case Stored /= [] orelse (Sample == nil andalso matches(Cause, "\\A\\{ok,\\{404")) of
             true -> report_fetch("rebar3", Sample);
             false ->
                 case filelib:is_regular(path(Work, "started")) of
@@ -99,18 +99,20 @@ fetch_failure(Tool, Output, Dir, Profile) ->
 %% A public package that the hub serves now. The hub's own suggestions need no upstream.
 sample_package(#{key := Key} = Profile) ->
     case first_served(maps:get(sample_packages, Profile, []), Key) of
-        nil -> first_served(listed_names(package_names(<<"hexpm">>, Key), 2), Key);
+        nil -> first_served([Name || Names <- try_payload("/repo/names", Key), Name <- listed_names(Names, 2)], Key);
         Name -> Name
     end.
 
 first_served([], _) ->
     nil;
 first_served([Name | Rest], Key) ->
-    Path = "/repo/packages/" ++ binary_to_list(Name),
-    case [signed_payload(Path, Body) || {200, Body} <- [request(get, Path, Key, none, 1)]] of
+    case try_payload("/repo/packages/" ++ binary_to_list(Name), Key) of
         [<<10, _Releases/binary>>] -> Name;
         _ -> first_served(Rest, Key)
     end.
+
+try_payload(Path, Key) ->
+    [signed_payload(Path, Body) || Body <- try_download(Path, Key)].
 
 listed_names(<<10, Encoded/binary>>, Count) when Count > 0 ->
     {<<10, Package/binary>>, Rest} = protobuf_field(Encoded, 0, 0),

@@ -1,5 +1,6 @@
-# Fetches registry entries as `mix deps.get` does. `mix loadconfig` runs this after the selector.
-%{sample: sample, urls: urls} = :erlang.binary_to_term(File.read!(Path.join(__DIR__, "input")))
+# Fetches registry entries as `mix deps.get` does. mix loads this file as MIX_EXS.
+input = :erlang.binary_to_term(File.read!(Path.join(__DIR__, "input")))
+%{sample: sample, urls: urls} = input
 report = &File.write!(Path.join(__DIR__, "result"), &1)
 
 if not Code.ensure_loaded?(Hex) do
@@ -8,6 +9,13 @@ if not Code.ensure_loaded?(Hex) do
 end
 
 report.("started")
+System.delete_env("MIX_EXS")
+
+if input.in_project do
+  Code.compile_file("mix.exs")
+  Mix.Task.run("loadconfig")
+end
+
 # A crash report could contain a credential.
 :logger.set_primary_config(:level, :none)
 # The options of a failed connection would displace its reason from the message.
@@ -33,6 +41,7 @@ private =
   for dependency <- List.flatten([Mix.Project.config()[:deps] | children]),
       options = elem(dependency, tuple_size(dependency) - 1),
       is_list(options) and Keyword.take(options, ~w(path git github in_umbrella)a) == [],
+      Mix.env() in List.wrap(options[:only] || Mix.env()),
       repo = Enum.join([options[:repo] || "hexpm" | List.wrap(options[:organization])], ":"),
       repo != "hexpm" and on_hub?.(repo),
       do: {repo, to_string(options[:hex] || elem(dependency, 0))}
@@ -41,8 +50,8 @@ private =
 Hex.Registry.Server.open(check_version: false, registry_path: Path.join(__DIR__, "cache"))
 
 if sample == nil do
-  case Hex.Repo.get_package("hexpm", "hex_core", nil) do
-    {:ok, {status, _, _}} when status in [200, 404, 502, 503, 504] -> :ok
+  case Hex.Repo.get_package("hexpm", input.no_package, nil) do
+    {:ok, {404, _, _}} -> :ok
     {:ok, {status, _, _}} -> Mix.raise("The request returned HTTP #{status}.")
     error -> Mix.raise("The request failed: #{inspect(error)}")
   end

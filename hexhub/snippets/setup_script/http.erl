@@ -62,6 +62,14 @@ download(Path, Key) ->
 successful_body(_, {200, Body}) -> Body;
 successful_body(Path, Response) -> fail("Cannot fetch ~ts~ts: ~ts", [?HUB, Path, describe_response(Response)]).
 
+%% One short attempt, for a file that can depend on an unavailable upstream. Returns no body or one.
+try_download(Path, Key) ->
+    Options = put(http_options, lists:keystore(timeout, 1, get(http_options), {timeout, 8000})),
+    try [Body || {200, Body} <- [request(get, Path, Key, none, 1)]]
+    catch throw:{failed, _} -> []
+    after put(http_options, Options)
+    end.
+
 request(Method, Path, Key, Body) ->
     request(Method, Path, Key, Body, 10).
 

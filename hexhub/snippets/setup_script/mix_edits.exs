@@ -1,8 +1,6 @@
 # Plans the edits of mix projects, and writes no project file. It evaluates each file before and
 # after an edit, and rejects an edit that changes anything else.
 defmodule HexHub.Edits do
-  @environments [:dev, :test, :prod]
-
   def plan({:selector, project, file, candidates}) do
     original = with {:ok, text} <- File.read(file), do: text, else: (_ -> "import Config\n")
     path = Path.expand(file)
@@ -41,10 +39,18 @@ defmodule HexHub.Edits do
       section == :package and (config[:package] == nil or current != nil) -> :unneeded
       current == value -> :unneeded
       section == :aliases and List.first(List.wrap(current)) == hd(value) -> :unneeded
+      section == :aliases and not reloadable?() -> :unneeded
       current == nil -> try_option(source, keys, code, value)
       section == :aliases -> try_option(source, keys, inspect(hd(value)), [hd(value) | current])
       true -> :manual
     end
+  end
+
+  # With the alias, `mix deps.get` evaluates the configuration twice.
+  defp reloadable? do
+    path = Mix.Project.config()[:config_path]
+    load = fn -> Config.Reader.read!(path, env: Mix.env(), target: Mix.target()) end
+    not File.regular?(path) or :error not in [attempt(load), attempt(load)]
   end
 
   defp try_option(source, [section, key] = keys, code, value) do
@@ -110,35 +116,27 @@ defmodule HexHub.Edits do
     Mix.ProjectStack.clear_stack()
     Code.compile_string(source, Path.expand("mix.exs"))
     project = Mix.Project.get!()
-    application = function_exported?(project, :application, 0) && project.application()
+    application = attempt(fn -> project.application() end)
     project.project() ++ [application: application]
   end
 
-  # An environment can fail to load, as `prod` does without its secrets, but not all of them.
+  # Only in the current environment: that of `prod` may need secrets, or run commands.
   defp preserves?(load, original, edited, expect) do
-    expected = fn -> settings(fn -> expect.(load.(original)) end) end
-    before = expected.()
-    changed = differences(before, settings(fn -> load.(edited) end))
+    settings = &Map.new(flatten(&1, []))
+    expected = fn -> settings.(expect.(load.(original))) end
 
-    # A value such as the current time differs without an edit.
-    Enum.any?(@environments, &(before[[&1]] != :error)) and
-      (changed == [] or changed -- differences(before, expected.()) == [])
+    attempt(fn ->
+      before = expected.()
+      changed = differences(before, settings.(load.(edited)))
+      # A value such as the current time differs without an edit.
+      changed == [] or changed -- differences(before, expected.()) == []
+    end) == true
   end
 
   defp differences(first, second) do
     for {path, _} <- Map.merge(first, second),
         Map.fetch(first, path) != Map.fetch(second, path),
         do: path
-  end
-
-  defp settings(load) do
-    current = Mix.env()
-
-    found =
-      for env <- @environments, Mix.env(env), pair <- flatten(attempt(load), [env]), do: pair
-
-    Mix.env(current)
-    Map.new(found)
   end
 
   # Functions and regular expressions differ between two evaluations.

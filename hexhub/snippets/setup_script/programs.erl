@@ -42,13 +42,9 @@ with_files(Dir, Files, Function) ->
         file:del_dir_r(Work)
     end.
 
-%% As MIX_EXS, this file makes mix leave the project before it loads any of its files.
-no_project() ->
-    {"mix.exs", "File.cd!(__DIR__)\n"}.
-
-%% The start of a program's output, without credentials or advice to disable verification.
+%% The start of a program's output, without stack frames, credentials or advice to disable verification.
 excerpt(Output, #{key := Key}) ->
-    Removed = ["\\e\\[[0-9;]*m", "(?<=//)[^/\\s]+@", "Set HEX_\\w+=1.*", "[^\\n -~]+"
+    Removed = ["\\e\\[[0-9;]*m", "(?<=//)[^/\\s]+@", "Set HEX_\\w+=1.*", "[^\\n -~]+", "\\n {4}\\(\\w+ [0-9].*"
                | [["\\Q", Key, "\\E"] || Key /= nil]],
     Lines = string:lexemes(iolist_to_binary(re:replace(Output, lists:join("|", Removed), "", [global])), "\n"),
     [["\n  ", string:slice(Line, 0, 500)] || Line <- lists:sublist(Lines, 12)].

@@ -38,6 +38,10 @@ project_problems(Projects, Dir, Profile) ->
         [format("~ts replaces the profile's repositories. Remove the word replace from its repos term.", [File])
          || #{tool := rebar3, file := File} <- Selecting ++ [Other || MachineWide, Other <- Others],
             {hex, Hex} <- terms(File), {repos, replace, _} <- Hex] ++
+        [format("~ts lists ~ts, from which your API key cannot fetch. Check that name and your membership.", [File, Name])
+         || #{tool := rebar3, file := File} <- Selecting, {hex, Hex} <- terms(File), {repos, Entries} <- Hex,
+            #{name := <<"hexpm:", _/binary>> = Name} = Entry <- Entries,
+            not is_map_key(repo_url, Entry), not is_map_key(Name, hex_repositories(Profile))] ++
         [format("~ts overrides the profile. Unset it.", [Name]) || MachineWide, Name <- stray_variables()].
 
 %% A mirror replaces the hub's URL, and a trusted one receives its key.
@@ -77,4 +81,7 @@ package_test(Organization, #{packages := Named}) when is_map_key(Organization, N
     fun(Package) -> lists:member(Package, maps:get(Organization, Named)) end;
 package_test(Organization, #{key := Key}) ->
     Names = package_names(Organization, Key),
-    fun(Package) -> binary:match(Names, <<10, (byte_size(Package)), Package/binary>>) /= nomatch end.
+    fun(Package) -> lists_package(Names, Package) end.
+
+lists_package(Names, Package) ->
+    binary:match(Names, <<10, (byte_size(Package)), Package/binary>>) /= nomatch.

@@ -27,12 +27,7 @@ if previous["HEX_API_KEY"] != System.get_env("HEX_API_KEY") and
    do: IO.puts(:stderr, "HEX_API_KEY is ignored without HEX_API_URL=@URL@/api")
 
 # As `api_key` in hex.config, the read-only key would override the sign-in with which mix writes.
-command = Enum.join(System.argv(), " ")
-
-with true <-
-       command =~
-         ~r/\bhex\.(info|search|docs|package|outdated|user whoami|owner (list|packages))\b/,
-     false <- command =~ ~r/\bhex\.(publish|retire)\b/,
+with true <- Enum.join(System.argv(), " ") =~ ~r/@READING_TASKS@/,
      nil <- System.get_env("HEX_API_KEY") || stored[:api_key],
      {:ok, [%{signs_in: true, reads_api: true, key: key}]} <-
        :file.consult(Path.join(System.fetch_env!("HEX_HOME"), "profile.config")),

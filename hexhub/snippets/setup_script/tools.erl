@@ -9,7 +9,8 @@ install_tools(Dir, #{has_upstream := HasUpstream}) ->
         _ ->
             %% Elixir before 1.18 reads only HEX_MIRROR.
             Mirror = [{Name, ?HUB} || HasUpstream, Name <- ["HEX_MIRROR", "HEX_BUILDS_URL"]],
-            with_files(Dir, [no_project()], fun(Work) ->
+            %% mix leaves the project before it loads any of its files.
+            with_files(Dir, [{"mix.exs", "File.cd!(__DIR__)\n"}], fun(Work) ->
                 [execute("mix", [Task, "--force", "--if-missing"], Dir, [{"MIX_EXS", path(Work, "mix.exs")} | Mirror]) == 0 orelse
                      fail("The profile was saved, but mix ~ts failed. Run the setup again, or add --no-install.", [Task])
                  || Task <- ["local.hex", "local.rebar"]]
@@ -48,7 +49,7 @@ run_build(Dir, Program, Arguments) ->
             Variables = [{"HUB_KEY", Key /= nil andalso binary_to_list(Key)},
                          {"GIT_CONFIG_KEY_" ++ Count, "include.path"}, {"GIT_CONFIG_VALUE_" ++ Count, Settings},
                          {"GIT_CONFIG_COUNT", integer_to_list(list_to_integer("0" ++ Count) + 1)}],
-            Result = execute(Program, Arguments, Dir, Variables),
+            Result = execute(Program, Arguments, Dir, reading_key(Arguments, Profile) ++ Variables),
             Fetched = Tool == "mix" andalso Arguments -- ["deps.get", "deps.update"] /= Arguments,
             Result == 0 andalso Fetched andalso install_downloads(Installer, Dir, Variables),
             warn_about_stale_repositories(Tool, Key),
@@ -57,6 +58,13 @@ run_build(Dir, Program, Arguments) ->
             [delete(File) || File <- [Settings, Installer]]
         end,
     halt(Status).
+
+%% select.exs does the same in a project.
+reading_key(Arguments, Profile) ->
+    [{"HEX_API_KEY", binary_to_list(Key)}
+     || #{signs_in := true, reads_api := true, key := Key} <- [Profile],
+        matches(utf8(lists:join(" ", Arguments)), "@READING_TASKS@"),
+        os:getenv("HEX_API_KEY") == false orelse lists:member("HEX_API_KEY", stray_variables())].
 
 install_downloads(Installer, Dir, Variables) ->
     write(Installer, download("/sources/-/install.exs", nil)),

@@ -152,10 +152,10 @@ EDITS = {
     ),
     "changing value": ("mix.exs", project(", built: System.os_time()"), PIN),
     "keyword list": ("config/config.exs", "[shop: [a: 1]]\n", "end\n\n[shop: [a: 1]]\n"),
-    "secret in prod": (
+    "prod that exits": (
         "config/config.exs",
-        'import Config\r\nif config_env() == :prod, do: System.fetch_env!("NO")\r\n',
-        '("NO")\r\n\r\n# Select',
+        "import Config\r\nif config_env() == :prod, do: System.halt(1)\r\n",
+        "halt(1)\r\n\r\n# Select",
     ),
     "Latin-1": ("rebar.config.script", f'{LATIN_1}"Zo\udceb", CONFIG.', f"{LATIN_1}%% Select"),
     "empty hex term": ("rebar.config", "{hex, []}.", f"{{hex, [{REPOS}]}}."),
@@ -198,6 +198,13 @@ def test_an_unsafe_edit_is_left_to_the_user_and_fails_the_setup(machine, case):
     assert (output.code, read(machine, file)) == (1, source), output.text
     assert f"Add the lines above to {file}" in output.text
     machine.run("! grep -r api_url: .")
+
+
+def test_a_configuration_that_loads_only_once_gets_no_alias(machine):
+    once = "{:ok, _} = Agent.start(fn -> 1 end, name: :secrets)\n"
+    selector = setup_script.render_file("selector.exs", URL)
+    write(machine, {"mix.exs": project(), "config/config.exs": once + selector})
+    machine.run(f"{EDIT} && grep api_url mix.exs && ! grep loadconfig mix.exs")
 
 
 @pytest.mark.parametrize("width", [80, 200])
