@@ -34,8 +34,9 @@ class Handler(BaseHTTPRequestHandler):
         if self.path == "/api/crash":
             return
         text = f"{node.name} {self.command} {self.path} ".encode() + body
+        route = self.path.partition("?")[0]
         with suppress(OSError):
-            self.send_response(node.statuses.get(self.path, 200))
+            self.send_response(node.statuses.get(self.path, node.statuses.get(route, 200)))
             self.send_header("Content-Length", str(len(text)))
             self.end_headers()
             self.wfile.write(text)
@@ -116,6 +117,26 @@ def test_requests_prefer_ready_nodes_and_fall_back_to_readable_ones(balancer, no
     assert served_by(balancer, "POST", "/api/oauth/token", b"grant_type=x") != "a"
     assert served_by(balancer, "POST", "/api/publish?replace=true", b"x" * 500_000) != "a"
     assert served_by(balancer, "DELETE", "/api/keys/a%2Fb") != "a"
+
+
+@pytest.mark.parametrize("balancer", ["caddy", "haproxy"], indirect=True)
+def test_reads_avoid_a_partitioned_node_and_continue_without_a_quorum(balancer, nodes):
+    def readers():
+        return {served_by(balancer, "GET", "/repo/names") for _ in range(9)}
+
+    a, b, c = nodes
+    partitioned = {"/health/ready": 503, "/health/read?max_stale=15": 503}
+    a.statuses = partitioned
+    until(lambda: readers() == {"b", "c"}, "reads avoid the partitioned node")
+
+    b.statuses = c.statuses = partitioned
+    until(lambda: readers() == {"a", "b", "c"}, "reads fall back to the stale nodes")
+    until(lambda: writers(balancer) == {"a", "b", "c"}, "so do writes")
+    a.statuses = partitioned | {"/repo/names": 503}
+    assert readers() == {"b", "c"}
+
+    a.statuses = b.statuses = {}
+    until(lambda: readers() == {"a", "b"}, "reads return to the nodes with a quorum")
 
 
 def test_requests_fail_over_from_a_frozen_node(balancer, nodes):
