@@ -20,6 +20,9 @@ _BOOLEANS = {
 }
 _OTHER_TOOLS = {
     "dry_run": ("dry", "preview", "noop", "whatif", "simulate", "validateonly", "checkonly"),
+    "org": ("tenant", "team", "owner", "namespace", "scope"),
+    "repository": ("repo",),
+    "package": ("pkg", "name"),
     "fail": ("severity", "severitythreshold", "minseverity", "threshold", "auditlevel"),
 }
 """What other tools call these parameters, in normalized form."""
@@ -51,15 +54,19 @@ def reject_near_misses(call: Call, *safety: str, known: tuple[str, ...] = ()) ->
 
     `known` are the route's other parameters, where one of them is similar.
     """
-    given = [str(name) for name in (*call.query, *call.body)]
-    if len(given) > _NAMES_MAX:
-        raise BadRequest(f"The request has more than {_NAMES_MAX} parameters.")
-    for name in given:
+    limit_count(call)
+    for name in map(str, (*call.query, *call.body)):
         if name in safety or name in known or len(name) > _NAME_MAX:
             continue
         for intended in safety:
-            if _resembles(name, intended):
+            if resembles(name, intended):
                 raise BadRequest(f"Unknown parameter {name!a}. Did you mean '{intended}'?")
+
+
+def limit_count(call: Call) -> None:
+    """Raise BadRequest if the request has too many parameters to compare their spelling."""
+    if len(call.query) + len(call.body) > _NAMES_MAX:
+        raise BadRequest(f"The request has more than {_NAMES_MAX} parameters.")
 
 
 def supports_dry_run(handler: Handler) -> Handler:
@@ -98,8 +105,9 @@ def _normalize(name: str) -> str:
     return "".join(filter(str.isalnum, name.lower()))
 
 
-def _resembles(name: str, intended: str) -> bool:
-    given, target = _normalize(name), _normalize(intended)
+def resembles(name: str, intended: str) -> bool:
+    """Whether a parameter's name is probably a misspelling or a synonym of another."""
+    given, target = _normalize(name[:_NAME_MAX]), _normalize(intended)
     return (
         given.startswith(target)
         or given.endswith(target)

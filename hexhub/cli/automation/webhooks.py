@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import time
+from functools import partial
 
 import click
 
@@ -24,12 +25,13 @@ def _reject_empty(ctx: click.Context, param: click.Parameter, value: str | None)
     return value or ""
 
 
-organization_option = click.option(
+_organization_option = partial(
+    click.option,
     "--org",
-    callback=_reject_empty,
     metavar="NAME",
     help="Use this organization's webhooks. [default: the hub's]",
 )
+organization_option = _organization_option(default="")
 
 
 def _organization_query(org: str) -> dict[str, str]:
@@ -43,7 +45,7 @@ def hook() -> None:
 
 @hook.command("add")
 @click.argument("url")
-@organization_option
+@_organization_option(callback=_reject_empty)
 @click.option(
     "--event",
     "events",

@@ -126,9 +126,7 @@ def parse(owner: str, item: object) -> Permission:
     if not isinstance(item, dict):
         raise Invalid({"permissions": "expected type list(map)"})
     # Hex's API ignores unknown fields, but a permission without its resource is the widest one.
-    if "resource" not in item and (
-        typo := nearest("resource", (str(key)[:40].lower() for key in item))
-    ):
+    if "resource" not in item and (typo := _find_misspelled_resource(item)):
         raise Invalid({"permissions": {"resource": f"is misspelled as {typo!a}"}})
     domain, resource = item.get("domain"), item.get("resource")
     resource = None if resource == "" else resource
@@ -144,6 +142,15 @@ def parse(owner: str, item: object) -> Permission:
     if domain == "project":
         resource = str(resource).lower()
     return Permission(domain=domain, resource=resource)
+
+
+def _find_misspelled_resource(item: dict[object, object]) -> str | None:
+    """A different word, such as `source`, counts only if its value is an access level."""
+    fields = {str(key)[:40].lower(): value for key, value in item.items()}
+    suspects = (
+        name for name, value in fields.items() if name.startswith("r") or value in ("read", "write")
+    )
+    return nearest("resource", suspects)
 
 
 def _shape_problem(domain: object, resource: object) -> Errors | None:

@@ -195,7 +195,7 @@ def _key(view: View, key: Key) -> dict[str, object]:
 
 
 @routes.post("/keys", allow=WRITE)
-@Spec(returns={"key": KEY, "secret": "str", "warnings": "[str]"}, status=201)
+@Spec(returns={"key": KEY, "secret": "str", "warnings": "[str]"}, status=201, may_be_empty=("org",))
 async def create_key(
     call: Call,
     *,
@@ -206,8 +206,6 @@ async def create_key(
     expires_s: int | None,
 ) -> object:
     """Create a key; only this response contains its secret."""
-    if permissions is None and "permissions" in call.body:
-        raise Invalid({"permissions": "must be a list; omit the field to create an api key"})
     hub = call.hub
     with hub.store.view() as view:
         owner = _owner(view, user, org)
@@ -248,7 +246,7 @@ async def list_keys(
 
 
 @routes.delete("/keys/{name}", allow=WRITE)
-@Spec(returns={"key": KEY})
+@Spec(returns={"key": KEY}, may_be_empty=("org",))
 async def revoke_key(call: Call, *, user: Query[str | None], org: Query[str | None]) -> object:
     """Revoke a key."""
     with call.hub.store.view() as view:
@@ -261,7 +259,7 @@ async def revoke_key(call: Call, *, user: Query[str | None], org: Query[str | No
 
 
 @routes.post("/keys/{name}/permissions", allow=WRITE)
-@Spec(returns={"key": KEY, "warnings": "[str]"})
+@Spec(returns={"key": KEY, "warnings": "[str]"}, may_be_empty=("org",))
 async def change_permissions(
     call: Call,
     *,

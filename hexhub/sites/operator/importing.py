@@ -118,6 +118,7 @@ async def _restore_object(call: Call, spooled: Spooled) -> str:
         "published_at": str | None,
     },
     upload=True,
+    may_be_empty=("package",),
 )
 async def import_release(
     call: Call,

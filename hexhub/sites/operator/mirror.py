@@ -125,7 +125,7 @@ def _find_cached(call: Call, path: str) -> CachedFile:
 
 
 @routes.post("/mirror/verify", allow=READ)
-@Spec(returns=FILE_RESULT, query=UPSTREAM)
+@Spec(returns=FILE_RESULT, query=UPSTREAM, may_be_empty=("upstream",))
 async def verify(call: Call, *, path: str) -> object:
     """Check the hash of one cached file, and the signature of a registry resource."""
     mirror = require_mirror(call)
@@ -147,7 +147,7 @@ async def verify(call: Call, *, path: str) -> object:
 
 
 @routes.post("/mirror/evict", allow=WRITE)
-@Spec(returns=[CACHED_FILE], query=UPSTREAM, audit=True)
+@Spec(returns=[CACHED_FILE], query=UPSTREAM, audit=True, may_be_empty=("package",))
 async def evict(
     call: Call, *, path: str | None, package: str | None, quota: int | None, dry_run: bool
 ) -> object:

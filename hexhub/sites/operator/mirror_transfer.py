@@ -54,7 +54,7 @@ async def fetch(call: Call, *, name: str, version: str, checksum: str | None, do
 
 
 @routes.post("/mirror/lists", allow=WRITE)
-@Spec(returns=[FILE_RESULT], query=UPSTREAM)
+@Spec(returns=[FILE_RESULT], query=UPSTREAM, may_be_empty=("upstream",))
 async def fetch_lists(call: Call) -> object:
     """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
     results = await prefetch.fetch_lists(require_mirror(call))

@@ -143,7 +143,7 @@ async def list_findings(call: Call, *, repository: Query[str | None]) -> StreamR
 
 
 @routes.post("/secrets/scan", allow=WRITE)
-@Spec(returns="{job: str}", status=202)
+@Spec(returns="{job: str}", status=202, may_be_empty=("repository", "package"))
 async def scan(call: Call, *, repository: str | None, package: str | None) -> object:
     """Start a background secret scan of all releases, or those of one package."""
     hub = call.hub

@@ -100,7 +100,8 @@ async def identify_releases(call: Call, *, file: Query[str | None]) -> object:
 @routes.post("/rules/judge", allow=READ)
 @Spec(
     returns="""{repository: str, name: str, version: str, refused: bool, rule: str|null,
-    why=reason: str, until: time|null, removed: bool, signature_failure: str|null}"""
+    why=reason: str, until: time|null, removed: bool, signature_failure: str|null}""",
+    may_be_empty=("repository",),
 )
 async def evaluate(
     call: Call,

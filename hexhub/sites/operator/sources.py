@@ -120,6 +120,7 @@ async def evict(call: Call, *, url: str) -> object:
         "tool": str | None,
         "version": str | None,
     },
+    may_be_empty=("package",),
 )
 async def fetch(call: Call, *, submodules: bool | None, platforms: list[str] | None) -> object:
     """Prefetch a Git commit, a release's NIFs, or a tool. Repeat while a result is `pending`.

@@ -35,6 +35,8 @@ BYTES = "application/octet-stream"
 ECHOED_LENGTH_MAX = 255
 RESTRICTIONS = ("org", "repository", "package", "upstream", "pattern", "from")
 """Omitting one of these changes other targets. `project` is absent: the CLI sends it empty."""
+_NARROWING = (*RESTRICTIONS, "project", "version", "user", "permissions", *parameters.DRY_RUN)
+"""A caller who sends one of these expects a smaller change, even from a route that lacks it."""
 _UNKNOWN_KEY = re.compile(r"Invalid enum value (.+) - at `key`")
 
 T = TypeVar("T")
@@ -52,6 +54,8 @@ class Spec:
     """Like `body`."""
     ignored_query: tuple[str, ...] = ()
     """Query parameters that a released client sends, and that have no effect."""
+    may_be_empty: tuple[str, ...] = ()
+    """The `RESTRICTIONS` whose omission cannot widen this route's change."""
     checks_unknown_fields: bool = False
     """Whether the handler rejects unknown body fields itself."""
     status: int = 200
@@ -162,13 +166,16 @@ def _reject_unknown_fields(call: Call, spec: Spec) -> None:
 
 
 def _reject_unknown_query(call: Call, spec: Spec, flags: list[str]) -> None:
-    """Raise BadRequest, because an ignored parameter, such as `org`, can widen a change."""
+    """Raise BadRequest if ignoring a parameter, such as `org`, could widen a change."""
     known = (*spec.query, *flags)
+    parameters.limit_count(call)
     for name in call.query:
         if name in (*known, *spec.ignored_query, *parameters.DRY_RUN):
             continue
         if name in spec.body:
             raise BadRequest(f"Send {name} in the JSON body, not in the query.")
+        if not any(parameters.resembles(name, each) for each in (*known, *spec.body, *_NARROWING)):
+            continue
         accepted = ", ".join(known) or "none"
         shown = name[:ECHOED_LENGTH_MAX]
         raise BadRequest(f"Unknown query parameter {shown!a}. This route accepts: {accepted}.")
@@ -178,6 +185,8 @@ def _reject_empty_restrictions(call: Call, spec: Spec) -> None:
     """Raise BadRequest or Invalid, because an empty value is usually an unset variable."""
     problem = "is empty: send a value, or omit it"
     for name in RESTRICTIONS:
+        if name in spec.may_be_empty:
+            continue
         if call.query.get(name) == "" and not is_required(spec.query.get(name)):
             raise BadRequest(f"{name} {problem}.")
         if call.body.get(name) == "" and not is_required(spec.body.get(name)):

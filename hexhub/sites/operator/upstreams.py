@@ -55,7 +55,9 @@ async def show(call: Call) -> object:
 
 
 @routes.put("/upstreams/{name}", allow=WRITE)
-@Spec(returns=UPSTREAM, body={"url": str | None, "org": str | None} | OPTIONAL)
+@Spec(
+    returns=UPSTREAM, body={"url": str | None, "org": str | None} | OPTIONAL, may_be_empty=("org",)
+)
 async def change(call: Call) -> object:
     """Change the given fields of an upstream. A new URL discards its key."""
     name = call.path["name"]

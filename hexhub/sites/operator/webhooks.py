@@ -54,7 +54,7 @@ async def add(call: Call, *, org: Query[str | None]) -> object:
 
 
 @routes.post("/hooks/{id}/active", allow=WRITE)
-@Spec(returns=HOOK, query={"org": str | None})
+@Spec(returns=HOOK, query={"org": str | None}, may_be_empty=("org",))
 async def switch(call: Call, *, active: bool | None) -> object:
     """Enable or disable a webhook."""
     where, id = _organization(call), call.path["id"]
@@ -65,7 +65,7 @@ async def switch(call: Call, *, active: bool | None) -> object:
 
 
 @routes.post("/hooks/{id}/secret", allow=WRITE)
-@Spec(returns=(HOOK, "{secret: str}"), query={"org": str | None})
+@Spec(returns=(HOOK, "{secret: str}"), query={"org": str | None}, may_be_empty=("org",))
 async def new_secret(call: Call) -> object:
     """Rotate the secret. Deliveries carry both signatures for one day."""
     row, secret = await webhooks.rotate_secret(
@@ -75,7 +75,7 @@ async def new_secret(call: Call) -> object:
 
 
 @routes.delete("/hooks/{id}", allow=WRITE)
-@Spec(returns="{id: str}", query={"org": str | None})
+@Spec(returns="{id: str}", query={"org": str | None}, may_be_empty=("org",))
 async def remove(call: Call) -> object:
     """Remove a webhook."""
     where, id = _organization(call), call.path["id"]
@@ -86,7 +86,7 @@ async def remove(call: Call) -> object:
 
 
 @routes.post("/hooks/{id}/test", allow=WRITE)
-@Spec(returns=DELIVERY, query={"org": str | None}, status=202)
+@Spec(returns=DELIVERY, query={"org": str | None}, status=202, may_be_empty=("org",))
 async def test(call: Call) -> object:
     """Send a test event."""
     return await webhooks.send_test(call, operator_origin(call), _organization(call))
@@ -100,7 +100,7 @@ async def deliveries(call: Call) -> StreamResponse:
 
 
 @routes.post("/hooks/{id}/deliveries/{delivery}/redeliver", allow=WRITE)
-@Spec(returns=DELIVERY, query={"org": str | None}, status=202)
+@Spec(returns=DELIVERY, query={"org": str | None}, status=202, may_be_empty=("org",))
 async def redeliver(call: Call) -> object:
     """Send an event again, with the same id."""
     return await webhooks.redeliver(call, operator_origin(call), _organization(call))

@@ -74,7 +74,10 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
     await hub.organization("acme", await hub.user("mara"))
     typo, key = {"domain": "api", "resourse": "read"}, {"name": "new", "user": "mara"}
     for path, body, status, named in (
-        ("/admin/keys", key | {"permissions": None}, 422, "permissions"),
+        ("/admin/repos/acme/packages/core/remove?version=1.0.0", {"reason": "x"}, 400, "version"),
+        ("/admin/users/mara/disable?preview=1", {}, 400, "preview"),
+        ("/admin/keys?expires=60", key, 400, "expires"),
+        ("/keys", key | {"permissions": [{"domain": "api", "source": "read"}]}, 422, "source"),
         ("/admin/users/mara/admin", {"admin": None}, 422, "admin"),
         ("/admin/keys", key | {"permissions": [typo]}, 422, "unknown field 'resourse'"),
         ("/admin/keys/test/permissions", {"user": "mara", "permission": typo}, 422, "resourse"),
@@ -98,11 +101,23 @@ async def test_a_mistake_never_selects_the_wider_permission(hub):
     assert (await root.post("/api/admin/import/owner?user=mara", owner)).status == 404
 
 
+async def test_values_that_cannot_widen_a_change_are_accepted(hub):
+    root = await hub.user("root", admin=True, permissions=("admin", "api"))
+    for query in ("org=", "ticket=7"):
+        body = {"name": "new", "user": "root", "org": "", "permissions": None}
+        created = await root.post("/api/admin/keys", body)
+        assert created.value["key"]["permissions"] == ["api"]
+        assert (await root.delete(f"/api/admin/keys/new?user=root&{query}")).status == 200
+    annotated = {"name": "new", "permissions": [{"domain": "api", "source": "ci"}]}
+    assert (await root.post("/api/keys", annotated)).status == 201
+
+
 async def test_an_empty_org_creates_no_hub_wide_webhook(tmp_path):
     async with operated(tmp_path) as node:
         refused = await node("hook", "add", "http://127.0.0.1/hook", "--org", "")
         assert (refused.code, "must not be empty" in refused.err) == (2, True)
         assert (await node("hook", "list", "--json")).out.strip() == "[]"
+        assert (await node("hook", "list", "--org", "")).code == 0
 
 
 async def test_an_empty_condition_still_counts_as_omitted(tmp_path):
