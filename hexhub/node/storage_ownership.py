@@ -6,15 +6,15 @@ from contextlib import suppress
 from itertools import islice
 
 from cluster import Node, markers
-from hexhub.backup.copied_tables import awaits_takeover, is_copy
+from hexhub.backup.copied_tables import is_copy
 from hexhub.clock import Clock
 from hexhub.config import Config
 from hexhub.derived.node_state import NodeState
 from hexhub.domain.core import objects
 from hexhub.local.mounts import mount_point
-from hexhub.schema import Release
+from hexhub.node.storage_attachment import StorageAttachment, describe_location
 from hexhub.storage import Storage
-from hexhub.storage.backends import backend_of, layers_of
+from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import Ownership, Rule
 
 SAMPLE_SIZE = 10
@@ -23,11 +23,9 @@ VOLUME = "storage-volume"
 
 
 class _Tenant:
-    def __init__(self, node: Node, state: NodeState, storage: Storage, *, is_primary: bool) -> None:
+    def __init__(self, node: Node, state: NodeState) -> None:
         self._node = node
-        self._cache = layers_of(storage).bucket_cache
         self._state = state
-        self._is_primary = is_primary
         if self.predecessor() == node.status().cluster:  # a file-level copy joined its original
             self.set_predecessor(None)
 
@@ -39,16 +37,6 @@ class _Tenant:
             return []
         with self._node.store.view() as view:
             return list(islice(objects.referenced_checksums(view), SAMPLE_SIZE))
-
-    def sole_objects(self) -> list[bytes]:
-        node = self._node
-        is_sole_voter = [each.name for each in node.voters()] == [node.settings.name]
-        if not (self._is_primary and is_sole_voter) or awaits_takeover(node):
-            return []
-        with node.store.view() as view:
-            sample = [each.outer_checksum for each in islice(view.scan(Release), SAMPLE_SIZE)]
-        # The cache may be a local storage that was never migrated, from which the scrub uploads.
-        return [each for each in sample if not (self._cache and self._cache.is_cached(each))]
 
     def is_read_only(self) -> bool:
         return self._state.is_copy
@@ -73,8 +61,9 @@ def enforce(
     node = state.node
     backend = backend_of(storage)
     rule = Rule(node, "storage", clock)
-    tenant = _Tenant(node, state, storage, is_primary=is_primary)
-    ownership = Ownership(backend, rule, tenant, private=_was_always_private(config, node))
+    attachment = StorageAttachment(node, storage, describe_location(config)) if is_primary else None
+    private = _was_always_private(config, node)
+    ownership = Ownership(backend, rule, _Tenant(node, state), attachment, private=private)
     backend.guard.policy = ownership
     return ownership
 

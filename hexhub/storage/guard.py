@@ -17,6 +17,10 @@ class Policy(Protocol):
     async def require_exclusive(self) -> None:
         """Raise DeletionRefused unless this cluster is the owner and the only writer."""
 
+    async def find_detachment(self) -> str | None:
+        """Return why the storage is detached, or None. Raises Unavailable."""
+        ...
+
 
 class Guard:
     """Enforces the ownership policy inside the backend, so that no caller can omit the check.
@@ -41,6 +45,10 @@ class Guard:
         """Raise DeletionRefused if the ownership policy forbids deleting objects."""
         if self.policy is not None:
             await self.policy.require_exclusive()
+
+    async def find_detachment(self) -> str | None:
+        """Return why the storage is detached, or None. Raises Unavailable."""
+        return None if self.policy is None else await self.policy.find_detachment()
 
 
 @contextmanager

@@ -47,6 +47,7 @@ WRITER = "writer-"
 COPY = "-copy"
 EMPTY_PREDECESSOR = "empty-predecessor"
 TOKEN_PAUSE_S = 1.0
+ATTACHMENT_TIMEOUT_S = 10.0
 RESTORE_ADVICE = (
     "If the original hub was lost, stop this node and run `hexhub backup restore`. "
     "Otherwise join its cluster, or configure another location"
@@ -54,6 +55,7 @@ RESTORE_ADVICE = (
 DETACHED = "the storage holds neither this hub's releases nor its markers"
 DETACHED_ADVICE = (
     "mount the volume or correct the storage settings, and restart the node. "
+    "To use a new location, first copy or migrate the objects (docs/operations/storage.md). "
     "If the objects are lost, restore a backup, or run `hexhub storage claim` to continue without them"
 )
 
@@ -82,8 +84,13 @@ class Status:
     other_writers: tuple[Marker, ...] = ()
     needs_restore: bool = False
     """Whether a hub without releases found the data of another hub."""
-    detached: bool = False
-    """Whether the storage is not the one that holds the hub's releases, as if it is unmounted."""
+    detachment: str | None = None
+    """Why the storage is detached. It names locations, and is only for operators."""
+
+    @property
+    def detached(self) -> bool:
+        """Whether the storage is not the one that holds the hub's releases."""
+        return self.detachment is not None
 
     @property
     def diverged(self) -> bool:
@@ -101,7 +108,7 @@ class Status:
     def problem(self) -> str | None:
         """Why this cluster must not delete objects, or None."""
         if self.detached:
-            return DETACHED
+            return self.detachment
         writers = ", ".join(map(str, self.other_writers))
         return {
             "shared": f"the storage has a second writer: {writers}"
@@ -279,10 +286,6 @@ class Tenant(Protocol):
         """A sample of the referenced objects; empty if the tables were copied from another cluster."""
         ...
 
-    def sole_objects(self) -> list[bytes]:
-        """A sample of the hosted objects that no other member or cache could supply."""
-        ...
-
     def is_read_only(self) -> bool:
         """Whether the hub must not store objects in another cluster's storage."""
         ...
@@ -295,6 +298,30 @@ class Tenant(Protocol):
         """Record the single-node cluster that this node dissolved, or clear it with None."""
 
 
+class Attachment(Protocol):
+    """Compares the storage with the recorded location of the hub's releases."""
+
+    is_confirmed: bool
+    """Whether the last completed check passed."""
+
+    def has_moved(self) -> bool:
+        """Whether another location is recorded."""
+        ...
+
+    async def check(self, *, is_mounted: bool, is_writer: bool) -> str | None:
+        """Return why the storage is detached, or None. Raises if the storage is unavailable.
+
+        `is_mounted`: it has markers, or needs none. `is_writer`: it has this cluster's marker.
+        """
+        ...
+
+    async def record_if_verified(self) -> None:
+        """Record a new location that holds the releases."""
+
+    async def record(self) -> None:
+        """Record this location, whatever it holds."""
+
+
 class Ownership:
     """Guards a node's object storage.
 
@@ -302,10 +329,19 @@ class Ownership:
     another cluster leaves one there.
     """
 
-    def __init__(self, backend: Backend, rule: Rule, tenant: Tenant, *, private: bool) -> None:
+    def __init__(
+        self,
+        backend: Backend,
+        rule: Rule,
+        tenant: Tenant,
+        attachment: Attachment | None,
+        *,
+        private: bool,
+    ) -> None:
         self._backend = backend
         self.rule = rule
         self._tenant = tenant
+        self._attachment = attachment
         self._private = private
         self._writer = WRITER + rule.cluster
         self._is_writer = False
@@ -317,6 +353,8 @@ class Ownership:
     async def register_writer(self) -> None:
         """Record this cluster as a writer before it stores an object. Raises Unavailable."""
         if self._private:
+            if self._is_unconfirmed():
+                _require_attached(await self.refresh())
             return
         if self._tenant.is_read_only() and (await self.refresh()).state == "foreign":
             raise Unavailable(
@@ -326,8 +364,8 @@ class Ownership:
         # Never cached: a claim by another cluster deletes the marker at any time.
         name = self.rule.copy_marker if self.status.state == "stale" else self._writer
         is_registered = await self._backend.read_marker(name) is not None
-        if not is_registered and (await self.refresh(writing=True)).detached:
-            raise Unavailable(f"{DETACHED}: see `hexhub doctor`")
+        if not is_registered or self._is_unconfirmed():
+            _require_attached(await self.refresh(writing=True))
         self._is_writer = True
 
     async def require_exclusive(self) -> None:
@@ -341,7 +379,9 @@ class Ownership:
                 f"objects cannot be deleted: {describe_empty_hub('the storage')}. {RESTORE_ADVICE}."
             )
         if status.detached:
-            raise DeletionRefused(f"objects cannot be deleted: {DETACHED}; {DETACHED_ADVICE}.")
+            raise DeletionRefused(
+                f"objects cannot be deleted: {status.problem}; {DETACHED_ADVICE}."
+            )
         if status.problem:
             raise DeletionRefused(
                 f"objects cannot be deleted: {status.problem}. If no other hub uses this storage, "
@@ -355,10 +395,11 @@ class Ownership:
             names = await list_claims(self._backend)
             if not names:
                 self.rule.fence.finish_first_check()
+            if detachment := await self._check_attachment(names):
+                found = await evaluate(self._backend, self.cluster, names)
+                return self._update(replace(found, detachment=detachment))
             if self._private and not names:
                 return self._update(Status("owned"))
-            if not names and await self._is_detached():
-                return self._update(Status("empty", detached=True))
             if self._writer in names:
                 self._is_writer = True
             elif self.rule.is_member() and not (names and self._tenant.is_read_only()):
@@ -368,10 +409,34 @@ class Ownership:
             status = await self.rule.check(self._backend, is_copy=is_copy, names=listed)
             return self._update(status)
 
-    async def _is_detached(self) -> bool:
-        """Objects that were stored in an empty mount point would vanish when it is mounted."""
-        sample = self._tenant.sole_objects()
-        return bool(sample) and len(await self._backend.missing(sample)) == len(sample)
+    def _is_unconfirmed(self) -> bool:
+        return self._attachment is not None and not self._attachment.is_confirmed
+
+    async def _check_attachment(self, names: list[str]) -> str | None:
+        if self._attachment is None:
+            return None
+        return await self._attachment.check(
+            is_mounted=self._private or bool(names), is_writer=self._writer in names
+        )
+
+    async def find_detachment(self) -> str | None:
+        """Return why the storage is detached, or None.
+
+        Raises Unavailable if a new location cannot be checked. An outage of the recorded one is no
+        sign of a mistake.
+        """
+        if self._attachment is None or self._attachment.is_confirmed:
+            return None
+        try:
+            async with asyncio.timeout(ATTACHMENT_TIMEOUT_S):
+                await self.refresh()
+        except (Unavailable, OSError):
+            if self._attachment.has_moved():
+                raise Unavailable(
+                    "the storage settings have changed, and the new location is unavailable: "
+                    "see `hexhub doctor`"
+                ) from None
+        return self.status.detachment
 
     async def poll_original(self) -> bool:
         """See `Rule.poll_original`."""
@@ -381,8 +446,13 @@ class Ownership:
         """Return the task that checks the markers and advances the fencing token."""
 
         async def step() -> None:
-            if (status := await self.refresh()).owner is not None:
+            if (status := await self.refresh()).detached:
+                return
+            if status.owner is not None:
                 await self.rule.renew(self._backend, status)
+            if self._attachment and self.rule.is_member():
+                with suppress(ClusterError):  # repeated by the next step
+                    await self._attachment.record_if_verified()
 
         return self.rule.fence.task("storage_ownership", step, TOKEN_PAUSE_S)
 
@@ -437,6 +507,10 @@ class Ownership:
         self.require_member()
         before = await self.refresh()
         require_claimable(before, "the storage", force=force)
+        if self._attachment:
+            await self._attachment.record()
+        if before.detached:
+            before = await self.refresh()
         async with self._lock:
             if self._private and before == Status("owned"):  # other members may have markers
                 now = self.rule.now()
@@ -455,12 +529,20 @@ class Ownership:
 
     def _update(self, status: Status) -> Status:
         if status.problem and status.problem != self.status.problem:
-            structlog.get_logger().warning("garbage collection is disabled", reason=status.problem)
+            log = structlog.get_logger()
+            log.warning("garbage collection is disabled", reason=status.problem)
+            if status.detached:
+                log.error("storage detached", reason=status.problem, fix=DETACHED_ADVICE)
         self.status = status
         return status
 
     async def _write(self, name: str) -> None:
         await self._backend.write_marker(name, msgspec.json.encode(self.rule.marker()))
+
+
+def _require_attached(status: Status) -> None:
+    if status.detached:  # clients receive this message, so it names no location
+        raise Unavailable("the storage does not hold this hub's releases: see `hexhub doctor`")
 
 
 async def _read(destination: Destination, name: str) -> Marker:

@@ -48,7 +48,10 @@ def takeover(options: Options, dry_run: bool, yes: bool, force: bool, as_json: b
     # The hub refuses such a claim. Sending it first leaves the other destination unchanged.
     names = sorted(before, key=lambda name: not before[name]["needs_restore"])
     refused = before[names[0]]["needs_restore"] and not force
-    changes = any(each["ownership"] not in ("owned", "empty") for each in before.values())
+    changes = any(
+        each["ownership"] not in ("owned", "empty") or each.get("detached")
+        for each in before.values()
+    )
     if changes and not refused and not yes and deleting.at_terminal():
         deleting.confirm(f"{owners}\n{QUESTION}", abort=True)
     after = {name: options.request("POST", ROUTES[name], body={"force": force}) for name in names}
@@ -61,7 +64,8 @@ def takeover(options: Options, dry_run: bool, yes: bool, force: bool, as_json: b
 
 def _describe(name: str, status: dict[str, Any]) -> str:
     others = ", ".join(f"cluster {m['cluster']} (node {m['node']})" for m in status["displaced"])
-    return f"{name}: {status['ownership']}" + (f"; used by {others}" if others else "")
+    state = status["ownership"] + (f"; {status['problem']}" if status.get("detached") else "")
+    return f"{name}: {state}" + (f"; used by {others}" if others else "")
 
 
 COMMANDS = (takeover,)

@@ -168,6 +168,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         "copied_at",
         "copied_tables",
         "ownership_backups",
+        "ownership_location",
         "ownership_storage",
         "sso_providers",
         "stale_at",

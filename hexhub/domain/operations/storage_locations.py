@@ -18,6 +18,8 @@ from hexhub.domain.core import settings
 from hexhub.schema import Setting
 
 LOCATIONS = "storage_locations"
+RELEASE_LOCATION = "ownership_location"
+"""Settings with this prefix do not clear the response cache, also on older members."""
 LOCAL = "local"
 """The location of every member that stores objects on its own disk."""
 
@@ -57,6 +59,17 @@ def update(
     """Like `replace`, unless the record has changed since the caller read it as `seen`."""
     if recorded(tx, cluster) == seen:
         replace(tx, cluster, locations)
+
+
+def release_location(view: View, cluster: str) -> str | None:
+    """Return the directory or S3 URL that last held this cluster's releases, if it is recorded."""
+    stored = settings.get(view, RELEASE_LOCATION)
+    return msgspec.json.decode(stored, type=dict[str, str]).get(cluster) if stored else None
+
+
+def record_release_location(tx: Transaction, cluster: str, location: str) -> None:
+    """Record the directory or S3 URL that holds this cluster's releases."""
+    tx.put(Setting(name=RELEASE_LOCATION, value=msgspec.json.encode({cluster: location})))
 
 
 def is_outranked(

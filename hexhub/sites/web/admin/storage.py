@@ -57,6 +57,7 @@ async def _page(call: Call, steps: list[Step] | None = None) -> Response:
         free=status.disk_free,
         damaged=hub.storage.damaged,
         behind=hub.storage.behind,
+        detachment=ownership.detachment,
         gc_disabled=None if ownership.state == "unknown" else ownership.problem,
         gc_halted=hub.files.collector.halted,
         cached=cached,

@@ -215,6 +215,7 @@ NOT_CHANGES = {
     "sessions.record_uses": "a count",
     "settings.put_once": "what a hub makes at its first start",
     "short_urls.shorten": "an address by another name",
+    "storage_locations.record_release_location": "where the releases were found",
     "storage_locations.replace": "which storage the voters were verified to use",
     "storage_locations.update": "which storage the voters were verified to use",
     "storage_migration.advance": "follows from a change",
