@@ -23,6 +23,8 @@ from hexhub.errors import HubError
 FORMAT = 1
 HEADER, SECRET, MANIFEST = "header.json", "secret", "manifest.json"
 TABLES, OBJECTS = "tables/", "objects/"
+PART = ".part"
+"""The suffix of an archive that is being written."""
 MEMBER = re.compile(
     r"header\.json|secret|manifest\.json|tables/(?:META|snap-[0-9]+-[0-9a-f]+\.mdb)"
     r"|objects/[0-9a-f]{64}"

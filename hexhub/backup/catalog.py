@@ -27,6 +27,7 @@ class Entry:
     complete: bool
     name: str
     size: int | None = None
+    tables_only: bool = False
 
     def as_json(self) -> dict[str, object]:
         """The entry as `backup list` prints it."""
@@ -35,6 +36,7 @@ class Entry:
             "created_at": self.at.isoformat(),
             "complete": self.complete,
             "bytes": self.size,
+            "tables_only": self.tables_only,
         }
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from cluster import Node
@@ -13,6 +13,7 @@ from cluster.files import rename_durably
 from hexhub.backup import Progress, catalog, ignore_progress, read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
 from hexhub.backup.folder import BackupFolder
+from hexhub.backup.reserve import Reserve
 from hexhub.backup.restore import FileBackup
 from hexhub.backup.schedule import IncompleteBackup, Schedule
 from hexhub.domain.operations import backups
@@ -29,13 +30,15 @@ MEMBER = "member-"
 class DirectorySchedule(Schedule):
     folder: Path
     tables_only: bool
+    _cleaning: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _is_clean: bool = False
 
     @property
     def location(self) -> str:
         return str(self.folder)
 
     async def entries(self) -> list[Entry]:
-        return await asyncio.to_thread(catalog.list_directory, self.folder)
+        return await BackupFolder(self.folder).entries()
 
     async def has_only_empty_hubs(self) -> bool:
         headers = await BackupFolder(self.folder).read_headers()
@@ -57,7 +60,17 @@ class DirectorySchedule(Schedule):
         if status.state == "unclaimed" and guard.rule.is_member() and await self._is_ours(source):
             await ownership.write_claim(destination, guard.rule.marker())
             return await guard.check(destination)
+        if status.state == "owned":
+            await self._delete_leftovers(source.node)
         return status
+
+    async def _delete_leftovers(self, node: Node) -> None:
+        """Delete the partial archives of killed processes, before this process writes its first."""
+        async with self._cleaning:
+            if not self._is_clean:
+                status = node.status()
+                await BackupFolder(self.folder).delete_partial(status.cluster, status.node)
+                self._is_clean = True
 
     async def _register_member(self, destination: Destination, node: Node) -> None:
         marker = MEMBER + node.member_name
@@ -111,8 +124,10 @@ class DirectorySchedule(Schedule):
         If objects cannot be read, the file is retained and IncompleteBackup is raised.
         """
         folder, guard = BackupFolder(self.folder), self.ownership(source)
+        await source.require_attached()
         await self._check_ownership(folder, source)
         await guard.begin_backup(folder)
+        await self._delete_leftovers(source.node)
         now = source.now()
         path = self.folder / catalog.format_name(now, ARCHIVE_SUFFIX, complete=False)
         missing: list[bytes] = []
@@ -122,7 +137,9 @@ class DirectorySchedule(Schedule):
             tables_only=self.tables_only,
             on_missing=missing.append,
         )
-        await write.to_file(path, _with_progress(pieces, progress))
+        settings = source.node.settings
+        reserve = Reserve(self.folder, settings.directory, settings.disk_reserve)
+        await write.to_file(path, _with_progress(pieces, progress), reserve)
         if not missing:
             name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
             await asyncio.to_thread(rename_durably, path, self.folder / name)

@@ -7,11 +7,12 @@ import os
 import secrets
 import stat
 from contextlib import suppress
+from dataclasses import replace
 from functools import lru_cache
 from pathlib import Path
 
 from cluster.files import rename_durably, sync_directory_if_possible
-from hexhub.backup import Header, InvalidBackup, catalog, read
+from hexhub.backup import PART, Header, InvalidBackup, catalog, read
 from hexhub.backup.catalog import Entry
 from hexhub.errors import HubError
 
@@ -26,6 +27,31 @@ class BackupFolder:
     def __init__(self, path: Path) -> None:
         self._path = path
         self._markers = path / MARKERS
+
+    async def entries(self) -> list[Entry]:
+        """The backups, oldest first."""
+        return await asyncio.to_thread(self._list_entries)
+
+    def _list_entries(self) -> list[Entry]:
+        entries = catalog.list_directory(self._path)
+        for index, entry in enumerate(entries):
+            with suppress(InvalidBackup):
+                header = read.read_header(self._path / entry.name)[0]
+                entries[index] = replace(entry, tables_only=header.tables_only)
+        return entries
+
+    async def delete_partial(self, cluster: str, node: str) -> None:
+        """Delete the partial archives whose header names this node, which must not be writing one."""
+        await asyncio.to_thread(self._delete_partial, cluster, node)
+
+    def _delete_partial(self, cluster: str, node: str) -> None:
+        for path in self._path.glob(f"*{PART}"):
+            entry = catalog.parse_name(path.name, catalog.ARCHIVE_SUFFIX + PART)
+            if entry and not entry.complete:
+                with suppress(InvalidBackup, OSError):
+                    header = read.read_header(path)[0]
+                    if (header.cluster, header.node) == (cluster, node):
+                        path.unlink()
 
     async def read_headers(self) -> dict[Entry, Header | None]:
         """The header of every backup; None if it is unreadable."""

@@ -14,6 +14,7 @@ from typing import IO, TypeVar
 
 import msgspec
 
+from cluster import View
 from hexhub.backup import (
     FORMAT,
     HEADER,
@@ -54,8 +55,6 @@ class Summary:
     objects: int
     size: int
     missing: tuple[str, ...]
-    storage_incomplete: bool = False
-    """Whether only tables were restored, and the storage lacks most of a sample of their objects."""
 
 
 @dataclass(frozen=True)
@@ -84,7 +83,9 @@ class VerifiedBackup:
         return Summary(self.header, files, self.objects, self.size, missing)
 
 
-def verify(path: Path, progress: Progress = ignore_progress) -> VerifiedBackup:
+def verify(
+    path: Path, progress: Progress = ignore_progress, inspect: Callable[[View], None] | None = None
+) -> VerifiedBackup:
     """Verify every checksum, and check the tables as a restore does.
 
     The returned header's `empty` is set from the tables, also for an older release's backup.
@@ -107,7 +108,7 @@ def verify(path: Path, progress: Progress = ignore_progress) -> VerifiedBackup:
         backup = walk(path, take)
         if write_error is not None:
             raise write_error
-        has_releases = table_check.check_tables(folder, backup.header)
+        has_releases = table_check.check_tables(folder, backup.header, inspect)
     return replace(backup, header=msgspec.structs.replace(backup.header, empty=not has_releases))
 
 

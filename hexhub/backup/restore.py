@@ -12,13 +12,12 @@ import contextlib
 import hashlib
 import shutil
 import threading
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
-from itertools import islice
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from cluster import Node, NodeSettings, restore as restore_tables
+from cluster import Node, NodeSettings, View, restore as restore_tables
 from hexhub import __version__
 from hexhub.backup import (
     OBJECTS,
@@ -31,8 +30,6 @@ from hexhub.backup import (
     reencryption,
     table_check,
 )
-from hexhub.domain.core import objects
-from hexhub.errors import Unavailable
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage, ownership
 from hexhub.storage.backends import backend_of
@@ -40,7 +37,6 @@ from hexhub.storage.local import sync_folder
 
 RESTORING = "restoring"
 CLUSTER = "cluster"
-SAMPLE_SIZE = 10
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,7 +75,9 @@ class FileBackup:
         self._path = path
         self.header, self.secret = read.read_header(path)
 
-    async def verify(self, progress: Progress) -> read.Summary:
+    async def verify(
+        self, progress: Progress, inspect: Callable[[View], None] | None = None
+    ) -> read.Summary:
         loop, ended = asyncio.get_running_loop(), threading.Event()
 
         def report(size: int) -> None:
@@ -88,7 +86,7 @@ class FileBackup:
             loop.call_soon_threadsafe(progress, size)
 
         try:
-            return (await asyncio.to_thread(read.verify, self._path, report)).summary
+            return (await asyncio.to_thread(read.verify, self._path, report, inspect)).summary
         finally:
             ended.set()
 
@@ -148,11 +146,7 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     await asyncio.to_thread(
         restore_tables, staging_dir / CLUSTER, staging_dir / TABLES.rstrip("/"), name=target.node
     )
-    cluster, sample = await _verify_and_rekey(staging_dir / CLUSTER, target, header, old)
-    if header.tables_only:
-        with contextlib.suppress(Unavailable):  # an outage of the bucket must not block a restore
-            absent = await backend.missing(sample)
-            checked = replace(checked, storage_incomplete=2 * len(absent) > len(sample))
+    cluster = await _verify_and_rekey(staging_dir / CLUSTER, target, header, old)
     copied_tables.mark(staging_dir / CLUSTER)
     if claims and not await ownership.list_claims(backend):
         await ownership.write_claim(backend, ownership.Marker(cluster, target.node))
@@ -203,12 +197,10 @@ def _write(path: Path, pieces: Iterator[bytes]) -> Spooled:
     return Spooled(path, size, digest.digest())
 
 
-async def _verify_and_rekey(
-    folder: Path, target: Target, header: Header, old: bytes
-) -> tuple[str, list[bytes]]:
+async def _verify_and_rekey(folder: Path, target: Target, header: Header, old: bytes) -> str:
     """Check the restored tables against the header, and re-encrypt them if the secret differs.
 
-    Returns the new cluster ID, and a sample of the referenced objects.
+    Returns the new cluster ID.
     """
     node = await Node.open(
         NodeSettings(name=target.node, directory=folder, version=__version__), schema
@@ -216,9 +208,8 @@ async def _verify_and_rekey(
     try:
         with node.store.view() as view:
             table_check.check_signing_key(view, header)
-            sample = list(islice(objects.referenced_checksums(view), SAMPLE_SIZE))
         if old != target.root:
             await reencryption.rotate(node.store, old, target.root)
-        return node.status().cluster, sample
+        return node.status().cluster
     finally:
         await node.close()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -15,14 +15,18 @@ from hexhub.errors import Unavailable
 from hexhub.schema import Release, schema
 
 
-def check_tables(folder: Path, header: Header) -> bool:
+def check_tables(
+    folder: Path, header: Header, inspect: Callable[[View], None] | None = None
+) -> bool:
     """Verify and consume an unpacked snapshot; return whether it has releases.
 
-    Raises InvalidBackup.
+    `inspect` can read the verified tables. Raises InvalidBackup.
     """
     try:
         with closing(open_snapshot(folder, schema)) as state, View(state.read, schema) as view:
             check_signing_key(view, header)
+            if inspect is not None:
+                inspect(view)
             return view.count(Release) > 0
     except (Damaged, SchemaTooNew) as error:
         problem = str(error).replace(f"{folder}{os.sep}", "")

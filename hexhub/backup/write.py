@@ -9,7 +9,7 @@ import secrets
 import tarfile
 import zlib
 from collections.abc import AsyncIterator, Callable, Collection
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -24,6 +24,7 @@ from hexhub.backup import (
     HEADER,
     MANIFEST,
     OBJECTS,
+    PART,
     SECRET,
     TABLES,
     FileSum,
@@ -31,14 +32,18 @@ from hexhub.backup import (
     Manifest,
     secret as backup_secret,
 )
+from hexhub.backup.reserve import Reserve
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
-from hexhub.errors import HubError, StateConflict
+from hexhub.errors import HubError, StateConflict, Unavailable
 from hexhub.formats.crypto import signing_key
 from hexhub.schema import schema
 from hexhub.storage import Storage, ledger
+from hexhub.storage.backends import backend_of
+from hexhub.storage.ownership import DETACHED_ADVICE
 from hexhub.storage.replica_cache import bulk_reads
+from hexhub.task_runner import for_each
 
 CHUNK = 1 << 20
 GZIP = 31
@@ -75,6 +80,11 @@ class Source:
             "stop it and run `hexhub cluster recover` first"
         )
 
+    async def require_attached(self) -> None:
+        """Raise StateConflict or Unavailable if a backup could displace those with the releases."""
+        if problem := await backend_of(self.storage).guard.find_detachment():
+            raise StateConflict(f"no backup was created: {problem}; {DETACHED_ADVICE}")
+
 
 async def stream(
     source: Source,
@@ -90,6 +100,10 @@ async def stream(
     """
     source.require_member()  # before the snapshot, which a suspended node may be unable to take
     writer = _Writer()
+    missing: list[str] = []
+    for checksum in await _find_detached_objects(source) if tables_only else ():
+        missing.append(checksum.hex())
+        on_missing(checksum)
     with ExitStack() as opened:
         wanted = set() if tables_only else await _referenced_objects(source)
         while True:
@@ -113,7 +127,6 @@ async def stream(
             async for piece in writer.member(TABLES + path.name, size, _read(file.fileno(), size)):
                 yield piece
     yield writer.change_level(OBJECTS_LEVEL)
-    missing: list[str] = []
     for checksum in sorted(wanted):
         try:
             with bulk_reads():
@@ -128,6 +141,19 @@ async def stream(
     manifest = Manifest(members=writer.members, missing=tuple(missing))
     yield await writer.small(MANIFEST, msgspec.json.encode(manifest))
     yield await writer.end()
+
+
+async def _find_detached_objects(source: Source) -> list[bytes]:
+    """A tables-only backup relies on the storage, and is incomplete if that is detached."""
+    backend, missing = backend_of(source.storage), []
+
+    async def look_up(checksum: bytes) -> None:
+        missing.extend(await backend.missing([checksum]))
+
+    with suppress(Unavailable):  # an operator must be able to save the tables during an outage
+        if await backend.guard.find_detachment():
+            await for_each(await _referenced_objects(source), look_up)
+    return sorted(missing)
 
 
 def _tables(folder: Path) -> list[Path]:
@@ -234,19 +260,25 @@ class _Writer:
         return self._gzip.compress(bytes(2 * tarfile.BLOCKSIZE)) + self._gzip.flush()
 
 
-async def to_file(path: Path, pieces: AsyncIterator[bytes]) -> int:
+async def to_file(path: Path, pieces: AsyncIterator[bytes], reserve: Reserve | None = None) -> int:
     """Write a stream to a temporary file, and rename it to `path` when it is complete.
 
-    Returns the bytes written.
+    Returns the bytes written. Raises StorageFull before the file would use the disk reserve.
     """
-    part = path.with_name(path.name + ".part")
+    part = path.with_name(path.name + PART)
     size = 0
     try:
         with part.open("wb") as file:
+
+            def append(piece: bytes) -> None:
+                if reserve is not None:
+                    reserve.admit(piece)
+                file.write(piece)
+
             os.fchmod(file.fileno(), 0o600)
             async for piece in pieces:
                 size += len(piece)
-                await asyncio.to_thread(file.write, piece)
+                await asyncio.to_thread(append, piece)
             file.flush()
             await asyncio.to_thread(os.fsync, file.fileno())
         await asyncio.to_thread(rename_durably, part, path)

@@ -205,10 +205,7 @@ class LocalStorage:
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
         """Return the checksums that are not stored locally."""
-        return await self._run(self._missing, list(checksums))
-
-    def _missing(self, checksums: list[bytes]) -> list[bytes]:
-        return [checksum for checksum in checksums if not _exists(self._filename(checksum))]
+        return await self._run(find_missing, self._folder, list(checksums))
 
     def _put(self, spooled: Spooled) -> None:
         target = self._path(spooled.checksum)
@@ -458,6 +455,11 @@ class LocalStorage:
         return await asyncio.get_running_loop().run_in_executor(
             self._executor, partial(work, *args, **kwargs)
         )
+
+
+def find_missing(folder: Path, checksums: Iterable[bytes]) -> list[bytes]:
+    """Return the objects that a storage directory lacks, without opening it. Raises OSError."""
+    return [each for each in checksums if not _exists(f"{folder}/{each[:1].hex()}/{each.hex()}")]
 
 
 def _exists(path: str) -> bool:

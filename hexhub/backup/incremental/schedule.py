@@ -103,6 +103,7 @@ class BucketSchedule(Schedule):
         return self._is_due_after(self._known, source.now())
 
     async def _create(self, source: Source, progress: Progress, rescan: bool) -> Outcome:
+        await source.require_attached()
         before = self.written_bytes
         async with (
             connect(self.bucket, self.clock) as bucket,

@@ -24,6 +24,13 @@ def check_backups(options: Options) -> Iterator[Finding]:
             yield Finding(ABOUT, "bad", str(response.failure()), RUN)
             return
         status = response.json()
+    if status.get("tables_only"):
+        yield Finding(
+            "backup content",
+            "note",
+            "tables only: scheduled archives cannot restore a removed package or a lost bucket",
+            "set HEXHUB_BACKUP_DIR to s3://BUCKET/PREFIX (docs/operations/backup.md)",
+        )
     latest = status["latest_result"] or {}
     if problem := status["problem"] or latest.get("error"):
         yield Finding(ABOUT, "bad", problem, RUN)
@@ -35,6 +42,18 @@ def check_backups(options: Options) -> Iterator[Finding]:
             warning,
             "see docs/operations/backup.md#incremental-backups-to-s3",
         )
+    place, author = f"in {status['location']}", status.get("latest_node")
+    is_listed = any(each["name"] == latest.get("file") for each in status["backups"])
+    if author not in (None, status.get("node")) and not is_listed:
+        if status["location"].startswith("s3://"):
+            yield Finding(
+                "backup destination",
+                "bad",
+                f"the latest backup, which {author} created, is not {place}",
+                "set the same HEXHUB_BACKUP_DIR on every voter, then run `hexhub backup run`",
+            )
+        else:
+            place = f"on {author}, which has another backup directory"
     times = [each["created_at"] for each in status["backups"] if each["complete"]]
     if latest and not status["location"].startswith("s3://"):
         times.append(latest["at"])  # the file may be in another member's directory
@@ -47,4 +66,4 @@ def check_backups(options: Options) -> Iterator[Finding]:
     elif now() - newest > limit:
         yield Finding(ABOUT, "bad", f"overdue: created {newest:%Y-%m-%d %H:%M} UTC", RUN)
     else:
-        yield Finding(ABOUT, "ok", f"created {newest:%Y-%m-%d %H:%M} UTC in {status['location']}")
+        yield Finding(ABOUT, "ok", f"created {newest:%Y-%m-%d %H:%M} UTC {place}")

@@ -18,8 +18,10 @@ from hexhub.backup import (
     read,
     secret as backup_secret,
 )
+from hexhub.backup.reserve import Reserve
 from hexhub.cli.common import progress, transfers
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.diagnostics.checks_local import DISK_BAD
 from hexhub.cli.framework import deleting, input_files
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
@@ -30,6 +32,7 @@ from hexhub.cli.maintenance.backup_locations import (
     list_entries,
 )
 from hexhub.cli.maintenance.restore import Restore, warn_about_access
+from hexhub.errors import StorageFull
 from hexhub.formats.configuration.s3_url import S3Url
 
 RUN_TIMEOUT_S = 7 * 86400.0
@@ -118,7 +121,7 @@ def create(
     began = time.monotonic()
     try:
         with options.request_stream("/backup", body) as pieces:
-            size, checked = _write_backup(file, pieces)
+            size, checked = _write_backup(file, _within_reserve(options, file, pieces))
     except InvalidBackup as error:
         raise Failed(f"backup failed: {error}", ExitCode.CORRUPT) from None
     if without_secrets:
@@ -157,11 +160,19 @@ def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
         click.echo(f"hexhub: {len(value['missing'])} objects are missing from the backup", err=True)
 
 
+def _within_reserve(options: Options, file: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
+    if options.is_remote:
+        return pieces
+    return map(Reserve(file.parent, options.local.data_dir, DISK_BAD).admit, pieces)
+
+
 def _write_backup(file: Path, pieces: Iterator[bytes]) -> tuple[int, read.VerifiedBackup]:
     try:
         return transfers.save(file, pieces, read.verify_download)
     except (ConnectionError, TimeoutError):
         raise  # Options.request_stream reports these as an unreachable node.
+    except StorageFull as error:
+        raise Failed(f"backup failed: {error}") from None
     except OSError as error:
         raise Failed(f"backup failed: {error.strerror or error}") from None
 
@@ -185,11 +196,12 @@ def _describe_backup(file: str, checked: read.Summary) -> dict[str, Any]:
 
 def _format_summary(value: dict[str, Any]) -> str:
     state = "incomplete" if value["missing"] else "intact"
+    content = "tables only (no packages)" if value["tables_only"] else f"{value['objects']} objects"
     secrets = "secrets encrypted" if value["secrets"] == "wrapped" else "no secrets"
     summary = (
         f"{value['file']}: {state}, created at {value['created_at']}, "
         f"log entry {value['applied']}, "
-        f"{value['objects']} objects, {value['content_bytes']} bytes, {secrets}, "
+        f"{content}, {value['content_bytes']} bytes, {secrets}, "
         f"signed by {value['fingerprint']}"
     )
     return "\n".join([summary, *(f"missing  {checksum}" for checksum in value["missing"])])
@@ -232,7 +244,8 @@ def list_backups(options: Options, location: Path | S3Url | None, as_json: bool)
     rows = [
         (
             each["created_at"],
-            "complete" if each["complete"] else "incomplete",
+            ("complete" if each["complete"] else "incomplete")
+            + (",tables-only" if each.get("tables_only") else ""),
             "-" if each["bytes"] is None else str(each["bytes"]),
             each["name"],
         )
@@ -352,7 +365,8 @@ def restore(
     FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
     DATA_DIR must be empty, unless you add --replace. A warning names each access setting that is
     more open than at backup time. Objects are written to the configured STORAGE_TYPE, so a backup of
-    local storage can be restored to S3.
+    local storage can be restored to S3. For a tables-only backup, the objects that the storage
+    lacks are listed before anything is replaced, and with --dry-run.
     The restored hub neither deletes from the original's storage nor writes to its backup
     destination until you run `hexhub takeover`.
     Exit code 10: the hub was restored from a directory or bucket without the listed objects.
@@ -363,15 +377,9 @@ def restore(
     async def work() -> dict[str, Any]:
         async with Selection(file, at, include_incomplete).open(options) as (name, found):
             checked = await job.run(found)
-        if checked.storage_incomplete:
-            click.echo(
-                "hexhub: warning: this backup contains no objects, and they are missing from the "
-                "configured storage. Downloads will fail. Start the node with the storage settings "
-                "from the time of the backup, or restore a backup that contains the objects.",
-                err=True,
-            )
         return _describe_backup(name, checked) | {
             "data_dir": str(options.config.data_dir),
+            "objects_checked": job.shortfall.error is None,
             "replaced": job.replaced and str(job.replaced),
             "more_open": warn_about_access(options.local, checked.header),
         }

@@ -92,7 +92,7 @@ class Selection:
 async def list_entries(options: Options, location: Path | S3Url) -> list[catalog.Entry]:
     """The backups in a directory or bucket, oldest first."""
     if isinstance(location, Path):
-        return catalog.list_directory(location)
+        return await BackupFolder(location).entries()
     async with _connect(options, location) as bucket:
         return await bucket.entries()
 

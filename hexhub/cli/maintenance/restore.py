@@ -2,26 +2,38 @@
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 from collections.abc import Callable
-from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from contextlib import AbstractContextManager, suppress
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import click
 
 from cluster import DataInUse
-from hexhub.backup import Header, InvalidBackup, Progress, access, read, replacement, restore
+from hexhub.backup import (
+    Header,
+    InvalidBackup,
+    Progress,
+    access,
+    read,
+    references,
+    replacement,
+    restore,
+)
 from hexhub.cli.common import node_files
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.local_node import LocalNode, warn
 from hexhub.cli.diagnostics.checks_local import DISK_BAD
 from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared, service_paths
-from hexhub.errors import Unavailable
+from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.strictness import BACKUP_KEEP
 from hexhub.local.mounts import mount_point
 from hexhub.storage.backends import adapt
+from hexhub.storage.custom import CustomStorage
+from hexhub.storage.local import find_missing
 
 
 @dataclass
@@ -36,9 +48,17 @@ class Restore:
     progress: Callable[[str], AbstractContextManager[Progress]]
     replaced: Path | None = None
     """The directory to which the node's previous data was moved."""
+    shortfall: references.Shortfall = field(default_factory=references.Shortfall)
+    """The objects of a tables-only backup that the storage lacks."""
 
     async def run(self, backup: restore.Backup) -> read.Summary:
         """Restore the backup. Raises InvalidBackup, Failed and the errors of `restore.restore`."""
+        summary = await self._run(backup)
+        if backup.header.tables_only and not self.shortfall.error:
+            summary = replace(summary, missing=())  # the storage may have them again
+        return replace(summary, missing=tuple(sorted({*summary.missing, *self.shortfall.hosted})))
+
+    async def _run(self, backup: restore.Backup) -> read.Summary:
         from hexhub.node import keyring
 
         # Scripts for earlier releases export DATA_DIR, and may configure the service afterwards.
@@ -61,8 +81,7 @@ class Restore:
         if self.dry_run or self.replace or isinstance(backup, restore.FileBackup):
             if self.replace and not self.dry_run:
                 _require_stopped(self.node)
-            with self.progress("verified") as step:
-                checked = await backup.verify(step)
+            checked = await self._verify(backup)
             if self.dry_run:
                 return checked
             if self.replace:
@@ -79,6 +98,22 @@ class Restore:
             if given is None:
                 keyring.save_root_secret(config, old)
             return await self._write(backup, old, given or old)
+
+    async def _verify(self, backup: restore.Backup) -> read.Summary:
+        """Verify the backup, and list the objects that the restore cannot provide."""
+        if isinstance(backup, restore.FileBackup) and backup.header.tables_only:
+            with references.temporary() as referenced:
+                with self.progress("verified") as step:
+                    checked = await backup.verify(step, referenced.collect)
+                self.shortfall = await _check_storage(self.node.config, referenced)
+            _warn_about_shortfall(self.node.config, self.shortfall)
+            return checked
+        with self.progress("verified") as step:
+            checked = await backup.verify(step)
+        if self.replace and not self.dry_run:  # otherwise, the final summary is early enough
+            for checksum in checked.missing:
+                warn(f"missing from the backup: {checksum}")
+        return checked
 
     def _decrypt_root_secret(self, backup: restore.Backup) -> bytes | None:
         """None if the node's own secret applies. Another voter may have had another passphrase."""
@@ -119,6 +154,10 @@ class Restore:
         config = self.node.config
         storage = adapt(await components.open_storage(config))
         try:
+            if isinstance(storage, CustomStorage):  # the settings do not locate its objects
+                with suppress(HubError, OSError):
+                    absent = await storage.missing(map(bytes.fromhex, self.shortfall.hosted))
+                    self.shortfall.hosted = {each.hex() for each in absent}
             target = restore.Target(
                 data_dir=config.data_dir,
                 node=config.node_name,
@@ -139,6 +178,50 @@ def _opens(header: Header, root: bytes) -> bool:
     except InvalidBackup:
         return False
     return True
+
+
+async def _check_storage(config: Config, referenced: references.References) -> references.Shortfall:
+    """Only read the storage: opening it would modify the files of the previous hub."""
+    from hexhub.node import components
+    from hexhub.storage.s3 import S3Storage
+
+    def report(reference: references.Reference) -> None:
+        warn(f"missing from the storage: {reference.label} ({reference.checksum.hex()})")
+
+    if config.storage_type == "local":
+        return await referenced.check(
+            lambda batch: asyncio.to_thread(find_missing, config.storage_path, batch), report
+        )
+    try:
+        bucket = await S3Storage.connect(components.bucket_of(config))
+    except HubError as error:
+        return references.Shortfall(error=str(error))
+    try:
+        return await referenced.check(bucket.missing, report)
+    finally:
+        await bucket.close()
+
+
+def _warn_about_shortfall(config: Config, shortfall: references.Shortfall) -> None:
+    from hexhub.node.storage_attachment import describe_location
+
+    location = describe_location(config)
+    if shortfall.hosted:
+        warn(
+            "this backup contains only tables, and the objects above are missing from the "
+            f"configured storage, {location}. Their downloads will fail. Start the node with the "
+            "storage settings from the time of the backup, or restore a backup that contains them"
+        )
+    if shortfall.mirrored:
+        warn(
+            f"cached mirror files that {location} lacks: {shortfall.mirrored}. To download them "
+            "again, start the node and run `hexhub storage verify --repair`"
+        )
+    if shortfall.error:
+        warn(
+            f"this backup contains only tables, and its objects in {location} could not be checked "
+            f"({shortfall.error}): run `hexhub storage verify` before the takeover"
+        )
 
 
 async def _check_destination(config: Config, backup: read.Summary) -> None:

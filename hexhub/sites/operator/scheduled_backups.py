@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from hexhub.backup.directory import DirectorySchedule
 from hexhub.backup.ownership import DESTINATION, describe_problem
 from hexhub.backup.schedule import IncompleteBackup, require_schedule
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.operations import backups
-from hexhub.errors import MemberTooOld, Unavailable
+from hexhub.errors import MemberTooOld, StorageFull, Unavailable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
@@ -20,12 +21,15 @@ routes = Routes(operator_pipeline)
 @routes.get("/backups", allow=READ)
 @Spec(
     returns="""{location: str, node: str, interval_seconds: int, backups: [{name: str,
-    created_at: time, complete: bool, bytes: int|null}], problem: str|null,
-    latest_result: object|null}"""
+    created_at: time, complete: bool, bytes: int|null, tables_only: bool}], problem: str|null,
+    latest_result: object|null, latest_node: str|null, tables_only: bool}"""
 )
 async def list_backups(call: Call) -> object:
     """List the scheduled backups, newest first, with the latest result on any node."""
     hub, schedule = call.hub, require_schedule(call.hub.backups)
+    with hub.store.view() as view:  # first, so that the listing includes the latest result's file
+        outcomes = backups.outcomes(view)
+    latest_node = max(outcomes, key=lambda name: outcomes[name].at, default=None)
     try:
         entries = await schedule.entries()
     except OSError as error:
@@ -35,7 +39,6 @@ async def list_backups(call: Call) -> object:
     except OSError as error:  # a full or read-only directory can still be listed
         problem = f"cannot access the ownership markers in {schedule.location}: {error.strerror}"
     with hub.store.view() as view:
-        latest = max(backups.outcomes(view).values(), key=lambda each: each.at, default=None)
         if schedule.incremental and not problem:
             try:  # an older leader treats the URL as a directory, and reports success
                 cluster_version.require(view, "0.3.0", "scheduled backups to S3")
@@ -47,7 +50,9 @@ async def list_backups(call: Call) -> object:
         "interval_seconds": int(schedule.every.total_seconds()),
         "backups": [entry.as_json() for entry in reversed(entries)],
         "problem": problem,
-        "latest_result": latest,
+        "latest_result": outcomes[latest_node] if latest_node else None,
+        "latest_node": latest_node,
+        "tables_only": isinstance(schedule, DirectorySchedule) and schedule.tables_only,
     }
 
 
@@ -69,6 +74,8 @@ async def run_backup(call: Call, *, rescan: bool) -> object:
         outcome = await schedule.run(hub.backup_source(), rescan=rescan)
     except IncompleteBackup as error:
         result |= {"name": error.name, "complete": False, "bytes": None, "warning": str(error)}
+    except StorageFull as error:  # the same status as for a full disk
+        raise Unavailable(f"backup failed: {error}") from None
     except OSError as error:
         raise Unavailable(f"backup failed: {error.strerror or error}") from None
     else:

@@ -55,6 +55,7 @@ async def show(call: Call) -> StreamResponse:
         minutes=int(schedule.every.total_seconds() // 60) if schedule else 0,
         files=files[::-1][: LISTED_MAX if schedule and schedule.incremental else None],
         total=len(files),
+        tables_only=isinstance(schedule, DirectorySchedule) and schedule.tables_only,
         problem=problem,
         outcomes=outcomes,
         node=status.node,
@@ -137,9 +138,13 @@ def verification_job(schedule: Schedule, name: str) -> Work:
             raise InvalidBackup(
                 f"The backup is incomplete: {pluralize(len(checked.missing), 'object')} missing."
             )
+        tables_only = checked.header.tables_only
+        content = (
+            "tables only (no packages)" if tables_only else pluralize(checked.objects, "object")
+        )
         return (
             f"Backup verified: {pluralize(checked.files, 'file')}, "
-            f"{pluralize(checked.objects, 'object')}, {size(checked.size)}, "
+            f"{content}, {size(checked.size)}, "
             f"as of {checked.header.created_at:%Y-%m-%d %H:%M} UTC, key {checked.header.fingerprint}."
         )
 
