@@ -14,7 +14,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import sessions, users
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit, cluster_version, suspension_state
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.sso import group_roles, managed_accounts, providers, rechecks, removed_groups
 from hexhub.errors import Invalid, NotFound
@@ -122,6 +122,21 @@ def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Ide
     managed_accounts.forget_sso_address(tx, username, now)
     _audit(tx, origin, "identity.unlink", row, now)
     return row
+
+
+def is_suspended_without_link(view: View, user: User, issuer: str) -> bool:
+    """Whether an administrator suspended a user whom this provider's sign-in would not recognize."""
+    if suspension_state.ADMINISTRATOR not in suspension_state.sources(view, user):
+        return False
+    identity = of_user(view, user.username)
+    return identity is None or identity.issuer not in providers.urls(view, issuer)
+
+
+def list_suspended_without_link(view: View, issuer: str) -> list[str]:
+    """Name the suspended users who could sign in as new users. This reads every account."""
+    return [
+        user.username for user in view.scan(User) if is_suspended_without_link(view, user, issuer)
+    ]
 
 
 def create_account(

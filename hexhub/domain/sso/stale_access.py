@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from cluster import Transaction, View
 from hexhub.domain.accounts import memberships, suspension, users
 from hexhub.domain.accounts.memberships import HUB
-from hexhub.domain.core import scim_token
+from hexhub.domain.core import scim_token, settings
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.core.suspension_state import PROVIDER
@@ -114,6 +114,8 @@ def _replaced_reports(view: View, issuer: str) -> dict[str, list[UserGroups]]:
 
 def _possibly_deleted(view: View, issuer: str) -> dict[str, Identity]:
     """Before 0.5.0, deleting a SCIM user of an earlier issuer URL left no trace on the account."""
+    if settings.get(view, settings.FIRST_RELEASE):  # only a hub created by 0.5.0 or later has it
+        return {}
     own = providers.urls(view, issuer)
     if not own[1:] or scim_token.current(view) is None:
         return {}

@@ -7,7 +7,7 @@ from dataclasses import asdict
 from aiohttp.web import StreamResponse
 
 from hexhub.derived import table_scans
-from hexhub.domain.sso import group_roles, providers, stale_access, unattributed_groups
+from hexhub.domain.sso import group_roles, identities, providers, stale_access, unattributed_groups
 from hexhub.domain.sso.stale_access import StaleAccess
 from hexhub.errors import StateConflict
 from hexhub.http.call import Call
@@ -56,7 +56,7 @@ async def status(call: Call) -> object:
 
 
 @routes.post("/sso/move", allow=WRITE)
-@Spec(returns="{issuer: str, from: [str], administrators: [str]}")
+@Spec(returns="{issuer: str, from: [str], administrators: [str], warnings: [str]}")
 async def move(call: Call, *, from_: str | None, new_provider: bool) -> object:
     """State whether the configured issuer is an earlier issuer's provider under a new URL.
 
@@ -84,7 +84,19 @@ async def move(call: Call, *, from_: str | None, new_provider: bool) -> object:
     if not await _removes_last_administrator(call, linked):
         await _revoke(call, linked)
     administrators = [each.username for each in found if "admin" in each.roles]
-    return {"issuer": settings.issuer, "from": decided, "administrators": administrators}
+    warnings = []
+    find = identities.list_suspended_without_link
+    if new_provider and (names := await table_scans.read_in_thread(store, find, settings.issuer)):
+        warnings.append(
+            f"Deactivate these suspended users at the new provider: {', '.join(names)}. "
+            "The hub recognizes them only by their email address."
+        )
+    return {
+        "issuer": settings.issuer,
+        "from": decided,
+        "administrators": administrators,
+        "warnings": warnings,
+    }
 
 
 @routes.post("/sso/prune", allow=WRITE)

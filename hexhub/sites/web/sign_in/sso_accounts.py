@@ -7,7 +7,7 @@ from datetime import datetime
 from aiohttp.web import Response, StreamResponse
 
 from cluster import Transaction
-from hexhub.domain.accounts import sessions
+from hexhub.domain.accounts import pending_members, sessions, users
 from hexhub.domain.core import encryption
 from hexhub.domain.sso import (
     group_roles,
@@ -40,6 +40,11 @@ from hexhub.tasks import sso_group_roles, sso_rechecks
 routes = Routes(form_pipeline)
 
 NO_PENDING_SIGN_IN = "This sign-in has expired or was started in another browser. Sign in again."
+SUSPENDED = "Your email address belongs to a suspended account. Contact an administrator."
+UNPROVEN_ADDRESS = (
+    "the provider did not verify an email address that hub.yaml lists, so its role is pending; "
+    "confirm the address, and run `hexhub user verify-email NAME`"
+)
 
 
 def require_provider(call: Call) -> ProviderSettings:
@@ -146,6 +151,15 @@ async def _create(
     _require_current_secret(call)
     hub, person = call.hub, newcomer.person
     proved = person.address_verified and address == person.address
+    with hub.store.view() as view:
+        # The provider's address counts, because the form accepts any other.
+        holder = users.find_by_address(view, person.address) if person.address else None
+        is_suspended = holder and identities.is_suspended_without_link(view, holder, person.issuer)
+        is_listed = address == person.address and pending_members.is_pending(view, address.lower())
+    if holder and is_suspended:
+        cause = "a new identity has the email address of a suspended account; resume or delete that account"
+        hub.auth.sso.failures.record(cause, call.now, holder.username)
+        return login.form(call, newcomer.back, SUSPENDED, 403)
     user = await hub.store.transact(
         identities.create_account,
         call.origin,
@@ -156,11 +170,15 @@ async def _create(
         address,
         person.full_name or None,
         call.now,
-        verified=proved or not hub.confirm_addresses,
+        verified=proved or not (hub.confirm_addresses or is_listed),
         proven=(address.lower(),) if proved else (),
     )
     if user.primary is not None and not user.primary.verified:
-        await account_emails.verify_address(call, user.username, user.primary.address)
+        if hub.confirm_addresses:
+            await account_emails.verify_address(call, user.username, user.primary.address)
+        else:
+            event = "SSO email address is unverified"
+            hub.auth.sso.failures.record(UNPROVEN_ADDRESS, call.now, user.username, event=event)
     await record_sign_in(call, person, user.username)
     at = authentication_time(call, person)
     return await login.continue_sign_in(call, user.username, newcomer.back, at, person.session)

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from hexhub.domain.accounts import users
 from hexhub.domain.core import scim_token
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.schema import ScimMember, UserGroups
+from hexhub.domain.core.settings import FIRST_RELEASE
+from hexhub.schema import ScimMember, Setting, UserGroups
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.support import provider as providers
@@ -88,6 +89,10 @@ class Directory:
         if page.status != 303:
             return page
         return await browser.send("/login/sso/link", "/login/sso/link")
+
+    async def forget_first_release(self):
+        """Make this a hub that a release before 0.5.0 created."""
+        await self.hub.hub.store.transact(lambda tx: tx.delete(tx.get(Setting, FIRST_RELEASE)))
 
     async def drop_new_fields(self):
         """Rewrite the rows as 0.5.0 does, which records no provider."""

@@ -368,6 +368,7 @@ async def test_access_follows_the_directory(tmp_path, seed):
         providing() as spare,
         AsyncExitStack() as stack,
     ):
+        await scim.forget_first_release()
         random = Random(seed)
         mara = await scim.hub.user("mara", admin=True, permissions=("api", "admin"))
         scenario = Scenario(scim, spare, random, mara, stack)

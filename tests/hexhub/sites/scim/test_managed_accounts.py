@@ -162,6 +162,8 @@ async def test_a_move_applies_the_requests_that_an_earlier_release_ignored(tmp_p
         found = [account(scim, name) for name in (*names, "not_provisioned")]
         assert [each.admin for each in found] == [False, False, True, True, True]
         assert [each.disabled for each in found] == [False, True, True, False, False]
+        assert not (await sso_status.load(hub)).detached_accounts
+        await scim.forget_first_release()
         (listed,) = (await sso_status.load(hub)).detached_accounts  # or deleted without groups
         assert listed.name == "not_provisioned"
 
@@ -259,6 +261,7 @@ async def test_one_command_confirms_a_new_issuer(tmp_path, is_same):
             "issuer": moved.url,
             "from": [earlier],
             "administrators": [],
+            "warnings": [],
         }
         await reconcile(scim)
         _, page = await scim.sign_in("vera", "1")

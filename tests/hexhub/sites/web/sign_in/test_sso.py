@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -11,9 +12,10 @@ from joserfc import jwt
 from joserfc.jwk import RSAKey
 
 from hexhub.backup import reencryption
+from hexhub.domain.accounts import emails, organizations, pending_members, suspension
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
-from hexhub.schema import Identity, User
+from hexhub.schema import Identity, Membership, User
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import code, second_factor
@@ -371,3 +373,30 @@ async def test_an_invitation_offers_sso_before_a_password(hub, acme):
     started = await browser.get(re.findall(r'href="(/login/sso[^"]+)', before_form)[0])
     returned = await browser.get(acme.visit(started.location).removeprefix(hub.hub.url))
     assert "Join as mara" in (await browser.open(returned.location)).text
+
+
+async def test_a_listed_address_that_the_provider_does_not_verify_can_sign_in(hub, acme, browser):
+    transact, now = hub.hub.store.transact, hub.hub.now()
+    await transact(organizations.create, OPERATOR, "acme", None, now)
+    await transact(pending_members.add_pending, OPERATOR, "acme", "mara@acme.example", "write", now)
+    acme.person |= {"email_verified": None}
+    await visit(browser, acme)
+    assert (await browser.get("/dashboard")).status == 200
+    assert (rows(hub, Membership), rows(hub, User)[0].verified) == ([], False)
+    await transact(emails.mark_verified, OPERATOR, "mara", None, now, proven=True)
+    assert [row.role for row in rows(hub, Membership)] == ["write"]
+
+
+async def test_a_suspension_survives_a_new_provider(hub, acme, browser):
+    root = await hub.user("root", admin=True, permissions=("admin",))
+    await visit(Browser(hub), acme)
+    await hub.hub.store.transact(suspension.suspend, OPERATOR, "mara", hub.hub.now())
+    async with providers.providing() as new:
+        sso, new.now = hub.hub.auth.sso, hub.clock.now
+        sso.settings = replace(sso.settings, issuer=new.url)
+        moved = await root.post("/api/admin/sso/move", {"new_provider": True})
+        assert "new provider: mara." in moved.value["warnings"][0]
+        page = await visit(browser, new)
+        assert (page.status, "suspended account" in page.text) == (403, True)
+        assert (await browser.get("/login/sso/account")).location == "/login"
+    assert [user.username for user in rows(hub, User)] == ["mara", "root"]
