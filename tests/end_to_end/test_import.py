@@ -71,17 +71,17 @@ def test_a_static_registry_is_imported_with_its_retirements(
 ) -> None:
     bodies = {version: package("decimal", version) for version in ("1.0.0", "1.10.0", "1.9.0")}
     folder = static_registry(tmp_path / "public", bodies)
-    code, report = reported(node, "static", str(folder), "--dry-run")
+    code, report = reported(node, "static", str(folder), "--repository=hexpm", "--dry-run")
     assert (code, report["counts"]["release would be imported"]) == (0, 3)
     assert node.request("GET", "/api/packages/decimal").status == 404
-    code, report = reported(node, "static", str(folder))
+    code, report = reported(node, "static", str(folder), "--repository=hexpm")
     assert code == 0, report
     assert report["counts"] == {"release imported": 3, "retirement imported": 1}
     for version, body in bodies.items():
         assert node.request("GET", f"/tarballs/decimal-{version}.tar").body == body
     shown = node.request("GET", "/api/packages/decimal/releases/1.0.0").json()
     assert shown["retirement"] == {"reason": "security", "message": "do not use"}
-    code, report = reported(node, "static", str(folder))
+    code, report = reported(node, "static", str(folder), "--repository=hexpm")
     assert report["counts"]["release there"] == 3
 
 
@@ -92,12 +92,12 @@ def test_tarballs_that_do_not_match_the_registry_are_skipped(
     folder = static_registry(tmp_path / "public", bodies)
     (folder / "tarballs/decimal-1.1.0.tar").write_bytes(package("decimal", "1.1.0", "other"))
     (folder / "tarballs/stray-1.0.0.tar").write_bytes(package("stray"))
-    code, report = reported(node, "static", str(folder))
+    code, report = reported(node, "static", str(folder), "--repository=hexpm")
     assert code == 10
     assert set(report["skipped"]) == {"decimal-1.1.0.tar", "stray-1.0.0.tar"}
     assert report["counts"]["release imported"] == 1
     (folder / "packages/decimal").write_bytes(b"unsigned")
-    code, report = reported(node, "static", str(folder))
+    code, report = reported(node, "static", str(folder), "--repository=hexpm")
     assert "packages/decimal" in report["skipped"]
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from hexhub.cli.common.failures import is_unknown_route
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.cli.imports.report import ImportReport
+from hexhub.cli.imports.source import FILE_SIZE_MAX
 from hexhub.errors import Malformed
 from hexhub.formats.advisories import osv
 from hexhub.formats.repository.resource_path import ADVISORIES_FILE
@@ -22,6 +23,8 @@ def import_advisories(
     if not path.exists():
         return
     try:
+        if path.stat().st_size > FILE_SIZE_MAX:
+            raise Malformed("too big")
         for batch in osv.read_export(path.read_bytes(), problems):
             if not dry_run:
                 body = {"advisories": [record for record, _ in batch]}

@@ -34,13 +34,16 @@ dry_run = click.option("--dry-run", is_flag=True, help="Validate without importi
 
 @import_.command("static")
 @click.argument("folder", type=click.Path(path_type=Path, exists=True, file_okay=False))
-@repository_option
+@click.option(
+    "--repository",
+    help="The repository to import into. Required unless the registry is signed for hexpm.",
+)
 @user_option
 @dry_run
 @as_json
 @click.pass_obj
 def static(
-    options: Options, folder: Path, repository: str, user: str, dry_run: bool, as_json: bool
+    options: Options, folder: Path, repository: str | None, user: str, dry_run: bool, as_json: bool
 ) -> None:
     """Import a static registry built by `mix hex.registry build`.
 
@@ -48,11 +51,13 @@ def static(
     """
     from hexhub.cli.imports.advisories import import_advisories
     from hexhub.cli.imports.pipeline import Pipeline
-    from hexhub.cli.imports.static import open_static
+    from hexhub.cli.imports.static import default_repository, open_static
     from hexhub.cli.imports.target import Target
 
-    report, target = ImportReport(), Target(options, repository)
+    report = ImportReport()
     source = open_static(folder, report)
+    repository = default_repository(source) if repository is None else repository
+    target = Target(options, repository)
     asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
     import_advisories(options, folder, repository, report, dry_run=dry_run)
     report.finish(as_json=as_json, dry_run=dry_run)

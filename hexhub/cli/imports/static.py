@@ -19,12 +19,16 @@ from hexhub.formats.packages import tarball
 from hexhub.formats.repository import envelope, registry
 
 REGISTRY_FILES = ("packages", "names", "versions", "public_key")
+WINDOWS_FILES = ("Thumbs.db", "desktop.ini", ":Zone.Identifier")
 
 
 def open_static(folder: Path, report: ImportReport) -> source.Source:
     """Return the source for a directory. Raises Failed."""
     if not (folder / "tarballs").is_dir():
-        raise Failed(f"{folder} has no tarballs/: it is not a static registry", ExitCode.USAGE)
+        problem = f"{folder} has no tarballs/: it is not a static registry"
+        if (folder / "repos").is_dir():
+            problem += f". For a package export, import each {folder}/repos/NAME"
+        raise Failed(problem, ExitCode.USAGE)
     if any((folder / name).exists() for name in REGISTRY_FILES):
         return StaticRegistry(folder, report)
     report.warnings["registry"] = (
@@ -38,9 +42,30 @@ def open_static(folder: Path, report: ImportReport) -> source.Source:
     return TarballDirectory(folder)
 
 
+def default_repository(found: source.Source) -> str:
+    """Return the public repository if the registry is signed for it. Raises Failed otherwise."""
+    names = found.signed_repositories() if isinstance(found, StaticRegistry) else set()
+    if names == {"hexpm"}:
+        return "hexpm"
+    other = min(names - {"hexpm"}, default=None)
+    raise Failed(
+        (
+            f"the registry is signed for {other[:100]!a}"
+            if other
+            else "the directory names no repository"
+        )
+        + ": add --repository ORGANIZATION, or --repository hexpm to make its packages public",
+        ExitCode.USAGE,
+    )
+
+
 def _list_files(folder: Path, pattern: str) -> dict[str, Path]:
     """Return the matching files by name, without hidden ones such as `.DS_Store`."""
-    return {path.name: path for path in sorted(folder.glob(pattern)) if path.name[0] != "."}
+    return {
+        path.name: path
+        for path in sorted(folder.glob(pattern))
+        if path.name[0] != "." and not path.name.endswith(WINDOWS_FILES)
+    }
 
 
 def _read(path: Path) -> bytes | None:
@@ -146,6 +171,14 @@ class StaticRegistry(_Directory):
         if self._key is None:
             return envelope.read_unverified(body, size_max=FILE_SIZE_MAX)
         return envelope.unseal(body, self._key, size_max=FILE_SIZE_MAX)
+
+    def signed_repositories(self) -> set[str]:
+        """Return the repositories that the packages' entries name."""
+        found = set()
+        for path in _list_files(self._folder, "packages/*").values():
+            with suppress(Malformed):  # `names` skips and reports it
+                found.add(registry.decode_package(self._read_signed(path) or b"").repository)
+        return found
 
     async def names(self) -> list[str]:
         skipped = self._report.skipped

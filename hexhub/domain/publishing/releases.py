@@ -40,6 +40,11 @@ class Published:
     release: Release
     replaced: bool
 
+    @property
+    def is_new_package(self) -> bool:
+        """Whether this release created its package."""
+        return not self.replaced and self.package.created_at == self.release.created_at
+
 
 def find(view: View, viewer: Viewer, repository: str, name: str, version: str) -> Release:
     """Return a release that is visible to the viewer.

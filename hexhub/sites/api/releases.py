@@ -30,6 +30,10 @@ from hexhub.sites.shared.releases import secret_scanning
 from hexhub.storage import Spooled
 from hexhub.storage.unpacked import MANY_FILES
 
+NEW_PUBLIC_PACKAGE = (
+    "{} is now a public package on this hub. If it should be private, ask an administrator to move "
+    "it to your organization"
+)
 WARNINGS_SHOWN = 3
 
 routes = Routes(api)
@@ -171,6 +175,8 @@ async def _publish(
         call.message = responses.quoted_message(found)
     if read.warnings and call.message is None:
         call.message = responses.quoted_message(_in_one_line(read.warnings))
+    if release.repository == PUBLIC and published.is_new_package:
+        responses.prepend_message(call, NEW_PUBLIC_PACKAGE.format(release.package))
     if len(read.files) > MANY_FILES:
         hub.files.unpacked.start_unpacking("package", release.outer_checksum)
     with hub.store.view() as view:

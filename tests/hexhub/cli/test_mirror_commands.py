@@ -247,7 +247,7 @@ def _folder(folder: Path, *names: str) -> str:
 
 async def test_an_import_hides_no_package_of_the_upstream(place: Place, tmp_path: Path) -> None:
     """A folder that one hosts oneself holds copies of what its packages need."""
-    command = ("import", "static", _folder(tmp_path / "old", "pine", "loom"))
+    command = ("import", "static", _folder(tmp_path / "old", "pine", "loom"), "--repository=hexpm")
     command += ("--repository", "acme", "--user", "mara")
     for more in (("--dry-run",), ()):
         done = await place.node(*command, *more)

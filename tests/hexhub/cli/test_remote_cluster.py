@@ -385,7 +385,9 @@ async def test_large_bodies_are_forwarded_in_both_directions(pair, tmp_path, mon
     (tmp_path / "tarballs").mkdir()
     (tmp_path / "tarballs/large-1.0.0.tar").write_bytes(tarball)
     remaining = drop_responses(monkeypatch, pair.a, "/import/release")
-    imported = await pair("import", "static", tmp_path, "--user", "root", "--node", "b")
+    imported = await pair(
+        "import", "static", tmp_path, "--repository=hexpm", "--user", "root", "--node", "b"
+    )
     assert (imported.code, remaining) == (0, []), imported
     saved = await pair(
         "backup", "create", tmp_path / "b", "--without-secrets", "--node", "b", "--json"

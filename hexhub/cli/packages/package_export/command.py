@@ -41,6 +41,10 @@ def package_export(
 
     if not folder or repository == "":
         raise Failed("DIR or --repository is empty: check your shell variables", ExitCode.USAGE)
+    if "://" in folder:
+        raise Failed(
+            "DIR is a URL: export to a local directory, and then upload it", ExitCode.USAGE
+        )
     report = export_packages(options, Path(folder), repository, locks, include_blocked)
     report.finish(Path(folder), as_json=as_json)
 

@@ -65,6 +65,7 @@ async def show(call: Call) -> StreamResponse:
         counts=counts,
         alone=alone,
         first_day=first_day.remaining_steps(call),
+        accepts_public_packages=first_day.accepts_public_packages(call),
         working=len(working),
         clashes=clashes,
         unattended=await missing_administrators.find(hub.store),

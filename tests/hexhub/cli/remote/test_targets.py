@@ -23,7 +23,7 @@ ARGUMENTS = {
     "audit verify": "input.json",
     "backup create": "hub.tar.gz --without-secrets",
     "import phoenix": "export.tar --user mara",
-    "import static": ". --user mara",
+    "import static": ". --user mara --repository hexpm",
     "mirror add": "--lock mix.lock",
     "mirror import": "export.tar",
     "package export": "hosted",
@@ -137,7 +137,9 @@ def test_import_skips_a_forbidden_file_but_stops_without_access(isolated, permis
     denied = isolated.responses.pop()
     isolated.reply(200, []).reply(200, {"releases": {}}).reply(*denied)
     isolated.reply(200, {"permission": permission}).reply(200, {"releases": {}})
-    assert isolated.run("import", "static", ".", "--user", "mara").code == code
+    assert (
+        isolated.run("import", "static", ".", "--user", "mara", "--repository=hexpm").code == code
+    )
 
 
 def test_manual_lists_the_commands_that_do_not_use_the_hub():

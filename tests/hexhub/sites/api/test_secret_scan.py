@@ -13,6 +13,7 @@ from hexhub.domain.core import mail_queue
 from hexhub.domain.publishing import approvals
 from hexhub.sandbox.secret_scan.scanner import ScanResult
 from hexhub.schema import AuditRecord, Mail
+from hexhub.sites.api.releases import NEW_PUBLIC_PACKAGE
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.governed import only_public, private_and_public
@@ -43,7 +44,8 @@ async def test_a_publisher_is_warned_and_owners_get_a_mail(hub: TestHub, mara: P
     answer = await mara.publish(tarball("pine", "1.0.0", WITH_SECRET))
     assert answer.status == 201
     assert answer.headers["X-Hex-Message"] == (
-        '"possible secrets found: GitHub token in lib/a.ex, line 2";level=warn'
+        f'"{NEW_PUBLIC_PACKAGE.format("pine")}. '
+        'possible secrets found: GitHub token in lib/a.ex, line 2";level=warn'
     )
     old = await mara.post(
         "/api/publish",

@@ -6,6 +6,8 @@ import re
 
 import pytest
 
+from hexhub.domain.catalog import quotas
+from hexhub.domain.core.audit import OPERATOR
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.support.polling import eventually
@@ -71,3 +73,10 @@ async def test_the_checklist_disappears_with_its_last_step(tmp_path):
             return "First-day checklist" not in (await root.get("/admin")).text
 
         await eventually(is_hidden, "the first backup")
+
+
+async def test_the_checklist_offers_to_turn_off_public_publishing(hub):
+    root, command = await administrator(hub), "hexhub quota set hexpm --packages 0"
+    assert command in (await root.get("/admin")).text
+    await hub.hub.store.transact(quotas.put, OPERATOR, "hexpm", None, 0, hub.hub.now())
+    assert command not in (await root.get("/admin")).text
