@@ -14,6 +14,7 @@ from hexhub.derived.change_counters import EVERYTHING, slot_for
 from hexhub.domain.accounts import permissions, users
 from hexhub.domain.auth import downloaders, job_keys, principals, tokens
 from hexhub.domain.core.actors import NOBODY, Actor
+from hexhub.domain.core.credential_sources import identity_of
 from hexhub.errors import (
     BadRequest,
     Forbidden,
@@ -130,7 +131,7 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
         until=min(end for end in ends if end is not None),
         actor=actor.name,
         downloader=downloader,
-        log_fields=request_log.key_field(actor.key_name),
+        log_fields=request_log.credential_fields(actor.key_name, identity_of(actor)),
     )
 
 

@@ -14,6 +14,7 @@ import structlog
 from aiohttp.web import BaseRequest, StreamResponse
 
 from hexhub import errors
+from hexhub.domain.core.credential_sources import identity_of
 from hexhub.http import (
     bodies,
     client_workarounds,
@@ -222,6 +223,7 @@ class Dispatcher:
             call.ip,
             actor.key_name,
             call.rejected_key,
+            identity_of(actor),
         )
 
 

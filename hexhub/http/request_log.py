@@ -27,9 +27,10 @@ _MILLISECONDS = [f"{number / 100:.2f}" for number in range(101)]
 _THREE_DIGITS = [f"{number:03}" for number in range(1000)]
 
 
-def key_field(name: str | None) -> str:
-    """The JSON member that names a request's API key. Empty without a key."""
-    return "" if name is None else f', "key": {quote(name)}'
+def credential_fields(key: str | None, credential: str | None) -> str:
+    """The JSON members with the name of a request's API key and its credential's identity."""
+    named = "" if key is None else f', "key": {quote(key)}'
+    return named if credential is None else f'{named}, "credential": {quote(credential)}'
 
 
 class RequestLog:
@@ -71,6 +72,7 @@ class RequestLog:
         ip: str,
         key: str | None = None,
         rejected_key: str | None = None,
+        credential: str | None = None,
     ) -> None:
         """Log a request that a handler served."""
         if self.enabled:
@@ -78,7 +80,7 @@ class RequestLog:
             trace = f', "trace_id": {quote(trace_id)}' if trace_id else ""
             fields = self.fields(method, route, target, status)
             rejected = f', "rejected_key": {quote(rejected_key)}' if rejected_key else ""
-            optional = key_field(key) + rejected + trace
+            optional = credential_fields(key, credential) + rejected + trace
             self.add((request_id, fields, seconds, actor, ip, optional, time.monotonic()))
 
     def _add_through_logger(self, record: Record) -> None:

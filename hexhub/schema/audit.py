@@ -39,6 +39,10 @@ class AuditRecord(Record, kw_only=True):
     organization: str | None = None
     package: str | None = None
     key: str | None = None
+    credential: str | None = None
+    """The identity of the key or token (domain/core/credential_sources.py). Since schema 6."""
+    key_name: str | None = None
+    """The name of the key that was exchanged for the token. Since schema 6."""
     ip: str = ""
     user_agent: str = ""
     place: int | None = None

@@ -68,6 +68,8 @@ class Author(Value, kw_only=True):
     organization: str | None = None
     operator: bool = False
     credential: str | None = None
+    identity: tuple[str | None, str | None] | None = None
+    """`AuditRecord.credential` and `AuditRecord.key_name`."""
     ip: str = ""
     user_agent: str = ""
 

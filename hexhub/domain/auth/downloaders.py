@@ -7,24 +7,23 @@ from dataclasses import replace
 from cluster import View
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.credential_sources import source_of
 from hexhub.formats.repository.download_events import Downloader
 from hexhub.schema import Session
-from hexhub.schema.download_history import short_digest
-
-SOURCE_LENGTH_MAX = 128
 
 
 def identify(view: View, actor: Actor, repository: str) -> Downloader:
     """Return the source of an authenticated actor's downloads from a governing repository."""
     if actor.is_job:
         return _identify_job(actor, repository)
-    if key := actor.key or actor.exchanged_key:
-        return Downloader(key.owner, "key", short_digest(key.lookup), key.name)
-    if token := actor.token:
-        session = view.get(Session, token.session or "")
-        name = session.name if session else None
-        return Downloader(token.owner, "oauth", short_digest(token.session or ""), name or "")
-    return Downloader(f"user:{actor.name}", "password", "", "")
+    source = source_of(actor)
+    if (
+        source.kind == "oauth"
+        and actor.token
+        and (session := view.get(Session, actor.token.session or ""))
+    ):
+        return source._replace(name=session.name or "")
+    return source
 
 
 def _identify_job(actor: Actor, repository: str) -> Downloader:
@@ -36,13 +35,8 @@ def _identify_job(actor: Actor, repository: str) -> Downloader:
     ]
     own = [grant for grant in granting if grant.owner.organization == repository]
     first, *others = own or granting or actor.job
-    key = first.owner.key
-    assert key is not None
-    assert key.provenance is not None
+    source = source_of(first.owner)
     has_one_owner = all(grant.owner.name == first.owner.name for grant in others)
-    return Downloader(
-        owner=key.owner if has_one_owner else "",
-        kind="publisher",
-        credential=first.publisher_id,
-        name=(key.provenance.repository or "")[:SOURCE_LENGTH_MAX],
+    return source._replace(
+        owner=source.owner if has_one_owner else "", credential=first.publisher_id
     )

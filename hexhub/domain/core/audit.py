@@ -21,9 +21,10 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core import events, numbering
+from hexhub.domain.core import cluster_version, events, numbering
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.budget import Budget
+from hexhub.domain.core.credential_sources import identity_of
 from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Malformed
 from hexhub.schema import AuditRecord, Author, Package, User
@@ -55,6 +56,8 @@ class Origin:
     """
     credential: str | None = None
     """The name of a credential that belongs to no actor, such as the SCIM token."""
+    stored_identity: tuple[str | None, str | None] | None = None
+    """The result of `identify` for the request that started a batched operation."""
 
     @property
     def by(self) -> str:
@@ -73,13 +76,22 @@ class Origin:
         key = self.actor.key
         return (key.made_by if key else next(iter(self.actor.creators), None)) or self.by
 
-    def to_author(self) -> Author:
+    def identify(self, view: View) -> tuple[str | None, str | None] | None:
+        """Return the credential's identity and, for a token, the name of its key."""
+        # An older member would drop these fields from a record, and then export a wrong hash.
+        if not cluster_version.all_members_run(view, "0.7.0"):
+            return None
+        key = self.actor.exchanged_key
+        return self.stored_identity or (identity_of(self.actor), key.name if key else None)
+
+    def to_author(self, view: View) -> Author:
         """Return the part to store for the audit records of later batches."""
         return Author(
             user=self.actor.user.username if self.actor.user else None,
             organization=self.actor.organization,
             operator=self.operator,
             credential=self.credential or _credential(self.actor),
+            identity=self.identify(view),
             ip=self.ip,
             user_agent=self.user_agent[:USER_AGENT_LENGTH_MAX],
         )
@@ -89,7 +101,9 @@ class Origin:
         """Return an origin for audit records only. Its user has no permissions or may be deleted."""
         user = User(username=author.user, created_at=now, updated_at=now) if author.user else None
         actor = Actor(user=user, organization=author.organization)
-        return cls(actor, author.ip, author.user_agent, author.operator, author.credential)
+        return cls(
+            actor, author.ip, author.user_agent, author.operator, author.credential, author.identity
+        )
 
 
 OPERATOR = Origin(operator=True)
@@ -117,6 +131,7 @@ def record(
     if user and origin.actor.user and user != origin.actor.user.username:
         params = params | {"target_user": user}  # the `user` field names the actor
     moment = events.format_timestamp(now)
+    credential, key_name = origin.identify(tx) or (None, None)
     row = AuditRecord(
         moment=moment,
         by=origin.by,
@@ -127,6 +142,8 @@ def record(
         organization=organization or origin.actor.organization,
         package=subject(package) if package else None,
         key=origin.credential or _credential(origin.actor),
+        credential=credential,
+        key_name=key_name,
         ip=origin.ip,
         user_agent=origin.user_agent[:USER_AGENT_LENGTH_MAX],
     )
@@ -238,6 +255,8 @@ def digest(row: AuditRecord) -> bytes:
 
 
 def _hashed_fields(row: AuditRecord) -> Params:
+    # Omitting these when unset preserves the hashes of earlier records.
+    added = {"credential": row.credential, "key_name": row.key_name}
     return {
         "place": row.place,
         "previous": row.previous.hex() if row.previous else None,
@@ -252,7 +271,7 @@ def _hashed_fields(row: AuditRecord) -> Params:
         "key": row.key,
         "ip": row.ip,
         "user_agent": row.user_agent,
-    }
+    } | {name: value for name, value in added.items() if value}
 
 
 def verify(lines: Iterator[Mapping[str, Any]]) -> int:

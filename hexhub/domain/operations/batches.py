@@ -144,7 +144,7 @@ def start(tx: Transaction, origin: Origin, operation: Operation, now: datetime) 
             id=next(id for id in ids if tx.get(Job, id) is None),
             kind=operation.kind,
             state=b"",
-            author=origin.to_author(),
+            author=origin.to_author(tx),
             started_with=continued_access.reference(origin.actor),
             done=batch.done,
             total=total,

@@ -8,6 +8,14 @@ IP_LENGTH_MAX = 64
 """A forwarded IPv6 address can have a zone of any length."""
 
 
+def credential_identity(kind: str, id: str, name: str) -> str:
+    """Return the text that names a credential in the logs and the history. A password has none.
+
+    A CI job is named by its source repository, because it can match several publishers.
+    """
+    return "" if kind == "password" else f"{kind}:{name if kind == 'publisher' else id}"
+
+
 class Downloader(NamedTuple):
     """The long-lived source of a request's credential."""
 
@@ -49,3 +57,8 @@ class HistoryEntry(NamedTuple):
     first_day: str
     last_day: str
     last_ip: str
+
+    @property
+    def credential(self) -> str:
+        """The credential's identity, which is not a CSV column."""
+        return credential_identity(self.credential_type, self.credential_id, self.credential_name)

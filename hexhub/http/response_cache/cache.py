@@ -37,7 +37,7 @@ class Grant(msgspec.Struct, frozen=True, array_like=True):
     credential: bytes = b""
     downloader: Downloader | None = None
     log_fields: str = ""
-    """The result of `request_log.key_field`."""
+    """The result of `request_log.credential_fields`."""
 
 
 class CachedResponse(msgspec.Struct, frozen=True, array_like=True):

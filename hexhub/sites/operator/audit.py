@@ -25,7 +25,8 @@ PLACE_DIGITS_MAX = 12
 @Spec(
     returns="""[{place: int, previous: str|null, moment: time, by: str, n: str, action: str,
     params: object, user: str|null, organization: str|null, package: str|null, key: str|null,
-    ip: str, user_agent: str, hash: str|null, position~: int, timestamp~: time, actor~: str}]"""
+    ip: str, user_agent: str, hash: str|null, position~: int, timestamp~: time, actor~: str,
+    credential~: str, key_name~: str}]"""
 )
 async def export(
     call: Call, *, since: Query[str | None], after: Query[str | None], standard_names: Query[bool]

@@ -62,11 +62,23 @@ class Filter:
 
     def matches(self, record: AuditRecord) -> bool:
         """Apply every condition except the dates, which bound the scan."""
-        return (
-            self.action in ("", record.action, f"{record.action.partition('.')[0]}.*")
-            and self.actor in ("", record.by, audit_values.actor(record))
-            and (not self.q or any(self.q in cell.lower() for cell in _cells(record)[1:]))
+        if not self._has_actor_and_action(record):
+            return False
+        identity = record.credential or "", record.key_name or ""
+        return not self.q or any(
+            self.q in each.lower() for each in (*_cells(record)[1:], *identity)
         )
+
+    def may_miss(self, record: AuditRecord) -> bool:
+        """Whether a search for a credential could omit a record that predates identities."""
+        if not (self.q and record.key) or record.credential or record.by == "operator":
+            return False
+        is_unnamed = record.key.startswith("oauth:") or self.q.startswith(("key:", "publisher:"))
+        return is_unnamed and self._has_actor_and_action(record)
+
+    def _has_actor_and_action(self, record: AuditRecord) -> bool:
+        actions = "", record.action, f"{record.action.partition('.')[0]}.*"
+        return self.action in actions and self.actor in ("", record.by, audit_values.actor(record))
 
 
 @dataclass(slots=True)
@@ -78,6 +90,8 @@ class Results:
     is_first: bool
     rows: list[AuditRecord] = field(default_factory=list)
     older: str = ""
+    unidentified: int = 0
+    """The number of omitted records for which `Filter.may_miss` is true."""
     actions = ACTIONS
 
     def query(self, **extra: str) -> str:
@@ -139,6 +153,7 @@ async def search(call: Call, scope: Scope) -> Results:
             break
         scanned, cursor = scanned + 1, _key(record)
         if not wanted.matches(record):
+            results.unidentified += wanted.may_miss(record)
             continue
         if skip:
             skip -= 1
@@ -190,4 +205,5 @@ def _cells(record: AuditRecord) -> tuple[str, ...]:
 
 def _json_line(record: AuditRecord) -> bytes:
     columns = dict(zip(COLUMNS, _cells(record), strict=True))
-    return msgspec.json.encode({**columns, "params": record.params}) + b"\n"
+    identity = {"credential": record.credential, "key_name": record.key_name}
+    return msgspec.json.encode({**columns, **identity, "params": record.params}) + b"\n"

@@ -22,6 +22,8 @@ ELSEWHERE = {
     "domain/auth/principals.py": "limits a job to those it was issued",
     "domain/lifecycle/access_review.py": "reports them",
     "domain/catalog/download_history_search.py": "refuses every key and token",
+    "domain/core/audit.py": "records a credential's identity",
+    "domain/core/credential_sources.py": "derives that identity",
     "domain/auth/keys.py": "changes them",
     "domain/accounts/organization_keys.py": "notes what older keys lack",
     "domain/accounts/scopes.py": "makes a token's from a key's",
