@@ -32,6 +32,8 @@ from hexhub.cli.mirroring.source_requests import check_git
 from hexhub.cli.mirroring.trust import check_trust
 from hexhub.cli.mirroring.upstream import check_upstreams
 from hexhub.cli.packages.package import SERVE_AGAIN
+from hexhub.formats.configuration.rule_names import display_name
+from hexhub.formats.text.shell import format_command
 from hexhub.schema import PUBLIC
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
@@ -96,6 +98,7 @@ def _check_hub(options: Options, skipped: set[str]) -> Iterator[Finding]:
         ("backups", check_backups),
         ("tasks", checks_cluster.check_background_tasks),
         ("upstreams", check_upstreams),
+        ("rules", check_rules),
         ("names", check_withheld_names),
         ("name clashes", check_removed_names),
         ("signatures", check_trust),
@@ -188,6 +191,25 @@ def check_administrators(options: Options) -> Iterator[Finding]:
         if row["hub"]:
             give = "hexhub user admin NAME"
         yield Finding("administrators", "bad", message, f"hexhub user resume NAME, or {give}")
+
+
+def check_rules(options: Options) -> Iterator[Finding]:
+    """Report stored rules that probably miss their target."""
+    try:
+        rows = options.request("GET", "/rules/review")
+    except Failed as error:
+        if error.exit_code != ExitCode.NOT_FOUND:
+            raise
+        yield Finding("rules", "note", "not checked: the node runs a release before 0.7.0")
+        return
+    for row in rows:
+        remove = format_command(
+            "hexhub rules remove",
+            display_name(row["id"]),
+            options=f"--repository {row['repository']}",
+        )
+        fix = f"if the rule is a mistake, add the intended one and run: {remove}"
+        yield Finding("rules", "note", " ".join(row["warnings"]), fix)
 
 
 def check_withheld_names(options: Options) -> Iterator[Finding]:

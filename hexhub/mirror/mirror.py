@@ -22,7 +22,7 @@ from hexhub.clock import Clock
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.operations import cached_files
 from hexhub.domain.rules.known_package import State
-from hexhub.domain.rules.release_rules import RuleSet
+from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.cache.cache_index import CacheIndex
@@ -183,12 +183,18 @@ class Mirror:
 
     async def tarball(self, name: str, version: str) -> CacheResult:
         """Return a tarball verified against the signed registry. Raises RefusedByRule."""
-        release = await self._tarballs.resolve(name, version)
+        release = await self._tarballs.resolve(name, version, self.rules)
         until = await self._tarballs.decide(release)
         try:
             return await self._tarballs.fetch(release, until)
         except BadUpstreamResponse as mismatch:
             return await self._tarballs.verify_again(release, mismatch)
+
+    async def preview_tarball(
+        self, name: str, version: str, rules: RuleSet
+    ) -> tuple[Verdict, bool]:
+        """Return the verdict of `tarball` under these rules, and whether it finds the release."""
+        return await self._tarballs.preview(name, version, rules)
 
     async def docs(self, name: str, version: str) -> CacheResult:
         """Return a release's docs archive, fetching and caching it if needed."""

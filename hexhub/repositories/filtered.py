@@ -87,16 +87,19 @@ class FilteredRepositories:
 
     def is_blocked(self, repository: str, name: str, version: str) -> bool:
         """Whether `packages/NAME` omits a release. The package's other releases are not read."""
-        return self._verdict(repository, name, version).refused
+        return self.verdict(repository, name, version).refused
 
     def require_unblocked(self, release: Release) -> None:
         """Raise RefusedByRule for a hosted release that a rule blocks."""
         name, version = release.package, release.version
-        self.rules.enforce(name, version, self._verdict(release.repository, name, version))
+        self.rules.enforce(name, version, self.verdict(release.repository, name, version))
 
-    def _verdict(self, repository: str, name: str, version: str) -> Verdict:
-        rules, now = self.rules.for_repository(repository), self.rules.now()
-        if repository == PUBLIC or not rules.rules:
+    def verdict(
+        self, repository: str, name: str, version: str, rules: RuleSet | None = None
+    ) -> Verdict:
+        """Decide on the download of a hosted release. `rules` replaces the active ones."""
+        rules, now = rules or self.rules.for_repository(repository), self.rules.now()
+        if not rules.rules:
             return ALLOWED
         with self._store.view() as view:
             return hosted_verdicts.of_release(view, rules, repository, name, version, now)

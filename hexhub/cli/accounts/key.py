@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 import click
 
@@ -11,6 +10,7 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.domain.core.typed_names import suggest_keys, with_suggestions
 from hexhub.formats.configuration import key_presets
 from hexhub.formats.configuration.key_presets import parse_permission
 
@@ -91,12 +91,6 @@ def key_create(
     }
     value = options.request("POST", "/keys", body=body | owner)
     show(value, as_json, value["secret"])
-    _print_warnings(value)
-
-
-def _print_warnings(value: dict[str, Any]) -> None:
-    for warning in value.get("warnings", ()):
-        click.echo(f"warning: {warning}", err=True)
 
 
 def _expand_preset(
@@ -171,7 +165,6 @@ def key_grant(
     path = f"/keys/{quote_segment(name)}/permissions"
     value = options.request("POST", path, body=body | _owner(user_name, org))
     show(value, as_json, f"Permissions of {name}: {' '.join(value['key']['permissions'])}")
-    _print_warnings(value)
 
 
 @key.command("revoke")
@@ -191,8 +184,12 @@ def key_revoke(
 ) -> None:
     """Revoke a key."""
     owner = _owner(user_name, org)
-    if not any(row["name"] == name for row in options.request("GET", "/keys", query=owner)):
-        raise Failed(f"{user_name or org} has no key {name}", ExitCode.NOT_FOUND)
+    names = [row["name"] for row in options.request("GET", "/keys", query=owner)]
+    if name not in names:
+        problem = with_suggestions(
+            f"{user_name or org} has no key {name}", suggest_keys(name, names)
+        )
+        raise Failed(problem, ExitCode.NOT_FOUND)
     if not consent.confirm(f"the key {name} of {user_name or org}", as_json):
         return
     value = options.request("DELETE", f"/keys/{quote_segment(name)}", query=owner)

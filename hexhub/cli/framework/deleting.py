@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import wraps
 from typing import Any
 
 import click
 
-from hexhub.cli.framework.node import Failed, Options, show
+from hexhub.cli.framework.node import Failed, Options, print_warnings, show
 
 
 @dataclass(frozen=True)
@@ -20,16 +20,20 @@ class Consent:
     yes: bool
     dry_run: bool
 
-    def confirm(self, what: str, as_json: bool, *, asks_always: bool = False) -> bool:
+    def confirm(
+        self, what: str, as_json: bool, *, asks_always: bool = False, warnings: Sequence[str] = ()
+    ) -> bool:
         """Return whether to delete `what`. Raises Failed if the user declines.
 
         Non-interactive callers are not prompted unless `asks_always` is set.
         """
+        preview = {"would_delete": what, **({"warnings": list(warnings)} if warnings else {})}
         if self.dry_run:
-            show({"would_delete": what}, as_json, f"would delete {what}")
+            show(preview, as_json, f"would delete {what}")
             return False
         if self.yes or not (asks_always or at_terminal()):
             return True
+        print_warnings(preview)
         if confirm(f"Delete {what}?"):
             return True
         raise Failed("nothing was deleted")

@@ -237,11 +237,20 @@ def quote_segment(text: str) -> str:
 
 
 def show(value: object, as_json: bool, text: str) -> None:
-    """Print `value` as JSON if requested, otherwise `text`.
+    """Print `value` as JSON if requested, otherwise `text`. Print its `warnings` on stderr.
 
     The text may contain user input, so terminal control sequences are neutralized.
     """
     click.echo(json.dumps(value, indent=2) if as_json else for_terminal(text, lines=True))
+    print_warnings(value)
+
+
+def print_warnings(value: object) -> None:
+    """Print the list `warnings` of a result, or of each of its items. Older nodes omit it."""
+    for item in value if isinstance(value, list) else [value]:
+        if isinstance(item, dict) and isinstance(item.get("warnings"), list):
+            for warning in item["warnings"]:
+                click.echo(for_terminal(f"warning: {warning}"), err=True)
 
 
 def format_table(rows: Sequence[tuple[str, ...]], titles: tuple[str, ...]) -> str:

@@ -11,6 +11,7 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.packages.package import package
+from hexhub.domain.core.typed_names import suggest_versions, with_suggestions
 from hexhub.formats.text.control_characters import for_terminal
 
 TIMEOUT_S = 3600.0
@@ -45,10 +46,19 @@ def package_remove(
         _require_reason(reason)
     versions = options.request("GET", f"{path}/versions")
     if version and version not in versions:
-        raise Failed(f"{package_name} has no version {version}", ExitCode.NOT_FOUND)
-    what = f"version {version} of {package_name}" if version else package_name
-    whole = what if version else f"{package_name} with all its versions ({' '.join(versions)})"
-    if not consent.confirm(whole, as_json):
+        problem = f"{package_name} has no version {version}"
+        raise Failed(
+            with_suggestions(problem, suggest_versions(version, versions)), ExitCode.NOT_FOUND
+        )
+    what = f"{package_name} with all its versions ({' '.join(versions)})"
+    warnings = [f"The name {package_name} can never be published again."]
+    if version and _published_versions(options, path) == [version]:
+        warnings.append(
+            "This is the last published version. To retain the name, publish another first."
+        )
+    elif version:
+        what, warnings = f"version {version} of {package_name}", []
+    if not consent.confirm(what, as_json, warnings=warnings):
         return
     if version:
         path += f"/releases/{quote_segment(version)}"
@@ -56,10 +66,21 @@ def package_remove(
     show_removal(value, as_json)
 
 
+def _published_versions(options: Options, path: str) -> list[str]:
+    try:
+        return list(options.request("GET", path)["versions"])
+    except Failed as error:
+        if error.exit_code != ExitCode.NOT_FOUND:
+            raise
+        return []  # it has only staged or expired releases
+
+
 def show_removal(value: dict[str, Any], as_json: bool) -> None:
     """Print the result of `package remove`."""
     what = f"{value['repository']}/{value['name']}"
-    if "version" in value:
+    if value.get("package_removed"):
+        what += f" with its last version, {value['version']}"
+    elif "version" in value:
         what = f"version {value['version']} of {what}"
     show(value, as_json, f"Removed {what}; it cannot be published again")
     if problem := value.get("erasure_problem"):
@@ -93,7 +114,12 @@ def package_move(options: Options, package_name: str, target: str, as_json: bool
 def show_move(value: dict[str, Any], as_json: bool, package_name: str) -> None:
     """Print the result of `package move`."""
     lines = [f"{package_name} is now {value['repository']}/{value['name']}"]
-    titles = {"owners": "Owners", "publishers": "Trusted publishers", "dropped": "Not moved"}
+    titles = {
+        "owners": "Owners",
+        "publishers": "Trusted publishers",
+        "rules": "Rules",
+        "dropped": "Not moved",
+    }
     lines += [
         f"{title}: {for_terminal(', '.join(value[key]))}"
         for key, title in titles.items()

@@ -15,6 +15,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json, format_table, sh
 from hexhub.errors import Malformed
 from hexhub.formats.configuration.rule_names import display_name, format_age, stored_id
 from hexhub.formats.dependencies import lockfile
+from hexhub.formats.text.control_characters import for_terminal
 
 
 @click.group("rules", cls=CommandGroup)
@@ -22,6 +23,7 @@ def rules() -> None:
     """Block releases by name, age, advisory or license.
 
     Rules for hexpm apply to upstream releases. Rules for an organization apply to its own releases.
+    A vendor repository has only deny rules. Write a package as NAME or REPOSITORY/NAME.
     """
 
 
@@ -46,6 +48,10 @@ def _value(rule: dict[str, Any]) -> str:
 def _add(options: Options, as_json: bool, **values: object) -> None:
     value = options.request("POST", "/rules", body=values)
     show(value, as_json, f"Added rule '{display_name(value['id'])}'{_of(value['repository'])}")
+    if not as_json:  # on stderr, because scripts read the line above
+        for release in value.get("matched", ()):
+            verb = "allows" if value["kind"] == "allow" else "blocks"
+            click.echo(for_terminal(f"  {verb} {release}"), err=True)
 
 
 def _of(repository: str) -> str:
@@ -55,9 +61,8 @@ def _of(repository: str) -> str:
 
 repository_option = click.option(
     "--repository",
-    default="hexpm",
     metavar="NAME",
-    help="The repository of the rule: hexpm, or an organization.",
+    help="The repository of the rule: hexpm, an organization or a vendor. [default: hexpm]",
 )
 version_option = click.option(
     "--version", "requirement", metavar="REQ", help='Only versions that match, e.g. "< 1.4.0".'
@@ -74,7 +79,7 @@ package_option = click.option(
 @as_json
 @click.pass_obj
 def rules_allow(
-    options: Options, pattern: str, requirement: str | None, repository: str, as_json: bool
+    options: Options, pattern: str, requirement: str | None, repository: str | None, as_json: bool
 ) -> None:
     """Allow releases, overriding less specific rules."""
     _add(
@@ -94,7 +99,7 @@ def rules_allow(
 @as_json
 @click.pass_obj
 def rules_deny(
-    options: Options, pattern: str, requirement: str | None, repository: str, as_json: bool
+    options: Options, pattern: str, requirement: str | None, repository: str | None, as_json: bool
 ) -> None:
     """Block releases. Deny '*' to use an allowlist."""
     _add(
@@ -114,7 +119,7 @@ def rules_deny(
 @as_json
 @click.pass_obj
 def rules_cooldown(
-    options: Options, age: str, pattern: str, repository: str, as_json: bool
+    options: Options, age: str, pattern: str, repository: str | None, as_json: bool
 ) -> None:
     """Require a minimum release age, such as 12h, 7d, 2w or 1mo."""
     _add(options, as_json, repository=repository, kind="cooldown", pattern=pattern, value=age)
@@ -125,7 +130,7 @@ def rules_cooldown(
 @repository_option
 @as_json
 @click.pass_obj
-def rules_retired(options: Options, pattern: str, repository: str, as_json: bool) -> None:
+def rules_retired(options: Options, pattern: str, repository: str | None, as_json: bool) -> None:
     """Block releases that were retired for security."""
     _add(options, as_json, repository=repository, kind="retired", pattern=pattern)
 
@@ -137,7 +142,7 @@ def rules_retired(options: Options, pattern: str, repository: str, as_json: bool
 @as_json
 @click.pass_obj
 def rules_advisory(
-    options: Options, severity: str, pattern: str, repository: str, as_json: bool
+    options: Options, severity: str, pattern: str, repository: str | None, as_json: bool
 ) -> None:
     """Block releases with an advisory of this severity or higher: low, medium, high, critical."""
     _add(options, as_json, repository=repository, kind="advisory", pattern=pattern, value=severity)
@@ -160,7 +165,7 @@ def licence() -> None:
 @as_json
 @click.pass_obj
 def licence_deny(
-    options: Options, licence: str, pattern: str, repository: str, as_json: bool
+    options: Options, licence: str, pattern: str, repository: str | None, as_json: bool
 ) -> None:
     """Block releases under a license. Deny '*' to use an allowlist."""
     _add_licence(options, as_json, "deny", licence, pattern, repository)
@@ -173,7 +178,7 @@ def licence_deny(
 @as_json
 @click.pass_obj
 def licence_allow(
-    options: Options, licence: str, pattern: str, repository: str, as_json: bool
+    options: Options, licence: str, pattern: str, repository: str | None, as_json: bool
 ) -> None:
     """Allow a license, overriding less specific license rules."""
     _add_licence(options, as_json, "allow", licence, pattern, repository)
@@ -184,7 +189,7 @@ rules.add_command(CommandGroup("licence", licence.commands, help=licence.help, h
 
 
 def _add_licence(
-    options: Options, as_json: bool, action: str, licence: str, pattern: str, repository: str
+    options: Options, as_json: bool, action: str, licence: str, pattern: str, repository: str | None
 ) -> None:
     value = f"{action} {licence}"
     _add(options, as_json, repository=repository, kind="licence", pattern=pattern, value=value)
@@ -195,7 +200,7 @@ def _add_licence(
 @repository_option
 @as_json
 @click.pass_obj
-def rules_remove(options: Options, rule: str, repository: str, as_json: bool) -> None:
+def rules_remove(options: Options, rule: str, repository: str | None, as_json: bool) -> None:
     """Remove a rule; RULE is its name in `rules list`."""
     body = {"id": stored_id(rule), "repository": repository}  # older nodes know only this spelling
     try:
@@ -204,7 +209,7 @@ def rules_remove(options: Options, rule: str, repository: str, as_json: bool) ->
         if error.exit_code != ExitCode.NOT_FOUND:
             raise
         raise Failed(f"{error}; `hexhub rules list` shows the names", ExitCode.NOT_FOUND) from None
-    show(value, as_json, f"Removed rule '{display_name(rule)}'{_of(repository)}")
+    show(value, as_json, f"Removed rule '{display_name(value['id'])}'{_of(value['repository'])}")
 
 
 def _verdict(value: dict[str, Any]) -> str:
@@ -224,7 +229,8 @@ def rules_explain(options: Options, package: str, version: str, as_json: bool) -
     body = {"repository": repository or "hexpm", "name": name, "version": version}
     value = options.request("POST", "/rules/judge", body=body)
     decided = f" ({value['why']})" if not value["refused"] else ""
-    show(value, as_json, f"{package} {version} {_verdict(value)}{decided}")
+    unknown = "was not found; verdict if it appears: " if value.get("matched") == [] else ""
+    show(value, as_json, f"{package} {version} {unknown}{_verdict(value)}{decided}")
     _warn_if_outdated([value])
 
 
@@ -265,7 +271,7 @@ def rules_test(
     retired: bool,
     advisory: str | None,
     licences: tuple[str, ...],
-    repository: str,
+    repository: str | None,
     as_json: bool,
 ) -> None:
     """Test a lock file against current and simulated rules.

@@ -224,7 +224,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.Invitation: (AtMost(invitations.INVITATIONS_MAX, per=s.Organization), OF_ORGANIZATION),
     s.Policy: (AtMost(policies.POLICIES_MAX, per=s.Organization), OF_ORGANIZATION),
     s.Quota: (BY_ADMINISTRATORS, OF_REPOSITORY),
-    s.Rule: (BY_ADMINISTRATORS, OF_REPOSITORY),
+    s.Rule: (BY_ADMINISTRATORS, OF_REPOSITORY, ChildOf(s.NamedUpstream, ("repository",))),
     s.Hook: (BY_ADMINISTRATORS, OF_ORGANIZATION),
     # There can be too many deliveries for one transaction. They are deleted by age.
     s.Delivery: (

@@ -10,22 +10,42 @@ import heapq
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import groupby, islice
 
 from cluster import View
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import download_history
+from hexhub.domain.core.credential_sources import SOURCE_LENGTH_MAX
+from hexhub.domain.core.typed_names import (
+    MATCHED_MAX,
+    SUGGESTIONS_MAX,
+    Match,
+    abbreviate,
+    namesakes,
+    suggest_keys,
+)
 from hexhub.errors import BadRequest, NotFound
-from hexhub.formats.repository.download_events import HistoryEntry
-from hexhub.schema import DownloadGap, DownloadRecord, FormerUser, Membership, Organization, User
+from hexhub.formats.repository.download_events import HistoryEntry, credential_identity
+from hexhub.schema import (
+    DownloadGap,
+    DownloadRecord,
+    FormerUser,
+    Key,
+    Membership,
+    Organization,
+    Package,
+    User,
+)
 from hexhub.schema.download_history import VERSION_PREFIX_LENGTH, short_digest
 
 PAGE_SIZE = 100
 PAGE_SIZE_MAX = 1000
 SCANNED_MAX = 3000
 """The number of rows that one page examines. Its cursor continues the search."""
+KEYS_COMPARED_MAX = 20_000
 _CURSOR = re.compile(r"(\w{1,255})/([-+.\w]{1,32})/([0-9a-f]{16})", re.ASCII)
 _PACKAGE = re.compile(r"([-.\w]+/)?\w+", re.ASCII)
+_FULL_VERSION = re.compile(r"\d{1,20}\.\d{1,20}\.\d")
 _VERSION = re.compile(r"\d[-+.\w]*", re.ASCII)
 
 PERMANENT_LIMITS = (
@@ -53,6 +73,7 @@ class Filter:
     user: str = ""
     org: str = ""
     key: str = ""
+    """A key's name or a credential's identity, as in the request log."""
 
     @property
     def owner(self) -> str:
@@ -61,14 +82,28 @@ class Filter:
             return f"user:{self.user.lower()}"
         return f"org:{self.org.lower()}" if self.org else ""
 
+    @property
+    def job_source(self) -> str:
+        """The source repository, if `key` has the form of a CI job's key name."""
+        return self.key.rpartition(" job ")[0][:SOURCE_LENGTH_MAX].lower()
+
     def matches(self, row: DownloadRecord) -> bool:
-        """Whether a row meets every condition."""
+        """Whether a row meets every condition. Names ignore case."""
+        package = row.package.lower()
         return (
-            self.key in ("", row.name)
-            and self.owner in ("", row.owner)
+            self.owner in ("", row.owner)
             and self.version in ("", row.version)
-            and self.package in ("", row.package, f"{row.repository}/{row.package}")
+            and self.package.lower() in ("", package, f"{row.repository.lower()}/{package}")
+            and (not self.key or self.names(row.kind, row.credential, row.name))
         )
+
+    def names(self, kind: str, id: str, name: str) -> bool:
+        """Whether `key` selects a credential."""
+        name = name.strip().lower()
+        # The jobs of a generic issuer have no source repository.
+        if kind == "publisher" and self.job_source and name in ("", self.job_source):
+            return True
+        return self.key.strip().lower() in (name, credential_identity(kind, id, name))
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +115,10 @@ class Page:
     dropped: int
     limits: list[str]
     """Sentences that state which downloads the result cannot include."""
+    match: Match
+    """The releases on this page and, on the first, warnings about the filter."""
+    has_current_package: bool
+    """Whether an entry shows that the filter names a package that was not moved or removed."""
 
 
 def search(
@@ -114,7 +153,52 @@ def search(
     limits = list(_describe_limits(view, days, gaps, sees_all=accounts is None))
     if "/" in wanted.package:
         limits.insert(0, MOVE_LIMIT)
-    return Page(entries, cursor, sum(gap.dropped for gap in gaps), limits)
+    match = Match(
+        sorted({f"{each.repository}/{each.package} {each.version}" for each in entries})[
+            :MATCHED_MAX
+        ]
+    )
+    if wanted.key and not after:
+        _check_key(view, accounts, wanted, entries, match)
+    if wanted.version and not (wanted.package or after or _FULL_VERSION.match(wanted.version)):
+        match.warn("No release can have this version. Enter an exact one, such as 1.4.0")
+    is_current = any(
+        each.source == "mirrored" or view.get(Package, each.repository, each.package)
+        for each in entries
+    )
+    return Page(entries, cursor, sum(gap.dropped for gap in gaps), limits, match, is_current)
+
+
+def _check_key(
+    view: View,
+    accounts: list[str] | None,
+    wanted: Filter,
+    entries: list[HistoryEntry],
+    match: Match,
+) -> None:
+    """A wrong name must not look like a key without downloads."""
+    keys = list(islice(_visible_keys(view, accounts, wanted.owner), KEYS_COMPARED_MAX))
+    selected = {key.name for key in keys if wanted.names("key", short_digest(key.lookup), key.name)}
+    if wanted.key in selected:  # `_scan_package` may then read only this spelling
+        selected = {wanted.key, *(each.credential_name for each in entries)}
+    others = {key.name for key in keys} - selected
+    if wanted.job_source:
+        match.warn("The history does not distinguish the CI jobs of one source repository")
+        if wanted.owner:
+            match.warn("A job can download for several owners. To list all, omit the owner")
+    elif not selected and not entries:
+        match.warn(f"No known key matches {wanted.key[:255]}", suggest_keys(wanted.key, others))
+    elif similar := namesakes(wanted.key, others):
+        match.suggestions += similar[:SUGGESTIONS_MAX]
+        match.warn(f"The result omits keys with a similar name: {abbreviate(similar)}")
+
+
+def _visible_keys(view: View, accounts: list[str] | None, owner: str) -> Iterator[Key]:
+    if accounts is None:
+        return view.find(Key, "owner", owner) if owner else view.scan(Key)
+    return (
+        key for each in accounts if owner in ("", each) for key in view.find(Key, "owner", each)
+    )
 
 
 def _validate(wanted: Filter) -> None:
@@ -166,7 +250,18 @@ def _scan(
     view: View, accounts: list[str] | None, wanted: Filter, after: tuple[str, ...]
 ) -> Iterator[DownloadRecord]:
     """Read the narrowest ranges that contain all matches, and only visible rows."""
-    prefix = [wanted.package.rpartition("/")[2]] if wanted.package else []
+    typed = wanted.package.rpartition("/")[2]
+    for name in sorted({typed, typed.lower()}):  # only old upstream packages have capitals
+        if not name or after[:1] == (name,):
+            yield from _scan_package(view, accounts, wanted, name, after)
+        elif after < (name,):
+            yield from _scan_package(view, accounts, wanted, name, ())
+
+
+def _scan_package(
+    view: View, accounts: list[str] | None, wanted: Filter, name: str, after: tuple[str, ...]
+) -> Iterator[DownloadRecord]:
+    prefix = [name] if name else []
     if prefix and wanted.version:
         prefix.append(wanted.version[:VERSION_PREFIX_LENGTH])
 
@@ -175,8 +270,11 @@ def _scan(
         return view.find(DownloadRecord, index, value, *prefix, after=start)
 
     if wanted.owner and (accounts is None or wanted.owner in accounts):
-        if wanted.key:
-            return find("name", short_digest(wanted.owner, wanted.key))
+        digest = short_digest(wanted.owner, wanted.key)
+        # A key may be named like an identity or a job, which must not hide those records.
+        is_name = wanted.key and ":" not in wanted.key and not wanted.job_source
+        if is_name and any(view.find(DownloadRecord, "name", digest)):
+            return find("name", digest)
         return find("account", wanted.owner)
     if accounts is None:
         return view.scan(DownloadRecord, *prefix, after=after or None)

@@ -21,5 +21,10 @@ def get_managed(view: View, kind: str, name: tuple[str, ...]) -> AppliedPart | N
     return view.get(AppliedPart, _id(kind, name))
 
 
+def restore_warning(item: str) -> str:
+    """Return the warning for the manual removal of a managed item."""
+    return f"hub.yaml manages {item}. Delete that entry, or the next apply restores it."
+
+
 def _id(kind: str, name: tuple[str, ...]) -> str:
     return hashlib.sha256("\0".join((kind, *name)).encode()).hexdigest()

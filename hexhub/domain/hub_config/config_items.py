@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -25,16 +24,15 @@ from hexhub.domain.rules import policies, release_rules, upstream_names
 from hexhub.domain.sso import group_roles
 from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
+from hexhub.domain.trusted_publishing.config_values import identity, name_of, value_of
 from hexhub.errors import Invalid
 from hexhub.formats.configuration.hub_config_file import (
     AcceptedAdvisory,
     HubFile,
     Notice,
-    Publisher,
     Quota,
 )
 from hexhub.schema import (
-    PUBLIC,
     AcceptedAdvisory as AcceptedRow,
     AllowedName,
     AllowedSource,
@@ -270,28 +268,8 @@ def _drop_empty(value: Any) -> Any:
 
 def _publishers(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
     for row in view.scan(PublisherRow, *prefix):
-        value = _value_of(row)
+        value = value_of(row)
         yield (row.repository, row.package, identity(value)), value
-
-
-def publisher_value(given: Publisher, repository: str) -> Any:
-    """Normalize a publisher for comparison by dropping default values."""
-    default = [] if repository == PUBLIC else [repository]
-    repositories = list(dict.fromkeys(given.repositories or default))
-    return to_builtins(
-        Publisher(
-            issuer=None if given.issuer == GITHUB else given.issuer,
-            claims=given.claims,
-            workflow=given.workflow or None,
-            environment=given.environment or None,
-            repositories=None if repositories == default else repositories,
-        )
-    )
-
-
-def identity(value: Any) -> str:
-    """Return the key of a publisher within its package: all its fields as JSON."""
-    return json.dumps(value, sort_keys=True, ensure_ascii=False)
 
 
 def _same_source(view: View, name: Name, value: Any) -> Iterator[PublisherRow]:
@@ -312,12 +290,12 @@ def edited_publishers(view: View, name: Name, value: Any) -> list[Name]:
     rows = sorted(
         _same_source(view, name, value), key=lambda row: row.workflow != value.get("workflow")
     )
-    return [(row.repository, row.package, identity(_value_of(row))) for row in rows]
+    return [name_of(row) for row in rows]
 
 
 def _named_publishers(view: View, name: Name) -> list[PublisherRow]:
     rows = publishers.of_package(view, name[0], name[1])
-    return [row for row in rows if identity(_value_of(row)) == name[2]]
+    return [row for row in rows if name_of(row) == name]
 
 
 def _lost_access(view: View, name: Name) -> bool:
@@ -355,19 +333,6 @@ def _put_publisher(tx: Transaction, origin: Origin, name: Name, value: Any, now:
 def _remove_publisher(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
     for row in _named_publishers(tx, name):
         publishers.remove(tx, origin, row.repository, row.package, row.id, now)
-
-
-def _value_of(row: PublisherRow) -> Any:
-    return publisher_value(
-        Publisher(
-            issuer=row.issuer,
-            claims=row.claims,
-            workflow=row.workflow,
-            environment=row.environment,
-            repositories=list(row.fetches),
-        ),
-        row.repository,
-    )
 
 
 def _package(name: Name) -> str:
@@ -555,6 +520,12 @@ KINDS = (
         lambda tx, origin, name, now: upstream_names.disallow(tx, origin, name[0], name[1], now),
         near=lambda view, name: _allowed_names(view, name[1]),
     ),
+    Kind(
+        upstream_items.UPSTREAM,
+        upstream_items.list_current,
+        lambda tx, origin, name, value, now: None,
+        lambda tx, origin, name, now: upstreams.remove(tx, origin, name[0], now),
+    ),
     Kind("rule", _rules, _put_rule, _remove_rule, near=lambda view, name: _rules(view, *name)),
     Kind(
         "policy",
@@ -596,12 +567,6 @@ KINDS = (
         webhooks_items.list_current,
         lambda tx, origin, name, value, now: None,
         webhooks_items.remove,
-    ),
-    Kind(
-        upstream_items.UPSTREAM,
-        upstream_items.list_current,
-        lambda tx, origin, name, value, now: None,
-        lambda tx, origin, name, now: upstreams.remove(tx, origin, name[0], now),
     ),
     Kind(
         "source",

@@ -28,6 +28,7 @@ from hexhub.domain.hub_config.upstream_items import UPSTREAM
 from hexhub.domain.hub_config.webhooks_items import HOOK, SecretCipher
 from hexhub.domain.operations import sources
 from hexhub.domain.rules import release_rules
+from hexhub.domain.trusted_publishing import config_values
 from hexhub.domain.trusted_publishing.issuers import GITHUB
 from hexhub.errors import Invalid
 from hexhub.formats.configuration.hub_config_file import HubFile, Organization, Package, Publishing
@@ -73,7 +74,10 @@ def export_config(view: View) -> HubFile:
     for (name,), quota in existing["quota"]:
         of[name]["quota"] = quota
     for (name, _), rule in existing["rule"]:
-        of[name].setdefault("rules", []).append(rule)
+        if view.get(NamedUpstream, name) is None:
+            of[name].setdefault("rules", []).append(rule)
+        else:
+            of[PUBLIC].setdefault("rules", []).append(rule.replace("deny ", f"deny {name}/", 1))
     for (name, policy), value in existing["policy"]:
         of[name].setdefault("policies", {})[policy] = value
     for (name, package, _), value in existing["publisher"]:
@@ -192,14 +196,14 @@ def _of_repository(name: str, of: Organization, now: datetime) -> Iterator[tuple
     if of.quota is not None:
         yield "quota", (name,), config_items.to_builtins(of.quota)
     for line in of.rules or ():
-        rule = release_rules.parse_rule(line, now, name)
-        yield "rule", (name, rule.id), release_rules.format_rule(rule)
+        rule = release_rules.parse_rule(line, now, None if name == PUBLIC else name)
+        yield "rule", (rule.repository, rule.id), release_rules.format_rule(rule)
     for policy, value in (of.policies or {}).items():
         yield "policy", (name, policy), config_items.policy_value(value)
     for package, jobs in (of.publishers or {}).items():
         for job in jobs:
-            value = config_items.publisher_value(job, name)
-            yield "publisher", (name, package, config_items.identity(value)), value
+            value = config_values.publisher_value(job, name)
+            yield "publisher", (name, package, config_values.identity(value)), value
     for package, wins in (of.allowed_names or {}).items():
         yield ALLOWED_NAME, (name, package), wins
     yield from _protections(name, of, now)
@@ -360,12 +364,17 @@ def _built_in_first(part: tuple[Name, Any]) -> tuple[bool, Name]:
 
 def serialize_change(change: Change) -> dict[str, Any]:
     """Serialize a change for the CLI and the API."""
+    notes = {
+        "withholds": change.withholds,
+        "suggestions": change.suggestions,
+        "warnings": change.warnings,
+    }
     return {
         "sign": change.sign,
         "part": steps.title(change.kind, change.name),
         "before": change.before,
         "after": change.after,
-    } | ({"withholds": list(change.withholds)} if change.withholds else {})
+    } | {key: list(values) for key, values in notes.items() if values}
 
 
 def _prunes(view: View, wanted: dict[str, Parts], members: Members) -> Iterator[Prune]:

@@ -13,8 +13,8 @@ from datetime import datetime
 from cluster import Transaction, View
 from hexhub.domain.accounts import memberships, users
 from hexhub.domain.core import events
-from hexhub.domain.core.managed_items import get_managed, managed_row
-from hexhub.errors import Invalid
+from hexhub.domain.core.managed_items import get_managed, managed_row, restore_warning
+from hexhub.errors import Invalid, NotFound
 from hexhub.formats.text.spelling import one_of
 from hexhub.schema import AppliedPart, AuditRecord, ExpectedMember, Membership, User
 
@@ -32,6 +32,20 @@ def resolve(view: View, name: Name) -> Name:
     bound = view.get(User, row.account) if row and row.account else None
     user = bound or users.find_by_address(view, who)
     return where, user.username if user else who
+
+
+def restore_warnings(view: View, organization: str, who: str) -> list[str]:
+    """Warn if an applied file names a user, also by email address. This reads all managed items."""
+    try:
+        username = users.find_public(view, who).username
+    except NotFound:
+        return []
+    rows = [
+        row for row in view.scan(AppliedPart) if row.kind == KIND and row.name[0] == organization
+    ]
+    if (organization, username) not in _resolve_managed(view, rows).values():
+        return []
+    return [restore_warning(f"the membership of {username} in {organization}")]
 
 
 def update_bindings(

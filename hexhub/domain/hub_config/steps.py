@@ -36,6 +36,9 @@ class Change:
     after: Any = None
     withholds: tuple[str, ...] = ()
     """For a reserved or allowed name: the cached upstream packages that are no longer served."""
+    suggestions: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    """For a rule that matches nothing, as in `typed_names.Match`."""
 
 
 class CurrentItems:

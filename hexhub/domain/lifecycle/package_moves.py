@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal
 
@@ -16,6 +16,7 @@ from hexhub.domain.catalog import advisories, owners, packages, publishing_rules
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
+from hexhub.domain.lifecycle import moved_settings
 from hexhub.domain.operations import batches, locks
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid, NotFound, StateConflict
@@ -37,6 +38,10 @@ class MovedGrants:
     owners: list[str]
     publishers: list[str]
     dropped: list[str]
+    rules: list[str] = field(default_factory=list)
+    """The deny rules that followed the package."""
+    managed: list[str] = field(default_factory=list)
+    """The kinds of its items that hub.yaml manages."""
 
 
 def move(
@@ -158,6 +163,7 @@ def _switch(
     package = tx.get(Package, repository, name)
     assert package is not None
     former = governing_organization(tx, repository, name)
+    former_publishers = moved_settings.publisher_names(tx, repository, name)
     dropped = [
         *_drop_publishers(tx, origin, package, target, now),
         *_drop_owners(tx, package, target),
@@ -184,6 +190,7 @@ def _switch(
         [row.username for row in owners.all_of(tx, moved)],
         [row.about or row.issuer for row in publishers.of_package(tx, target, name)],
         dropped,
+        *moved_settings.move(tx, origin, repository, name, target, former_publishers, now),
     )
     params = {"package": audit_params.package(moved), "from": repository, "to": target}
     if former != governing_organization(tx, target, name):
@@ -253,6 +260,7 @@ def _check(tx: Transaction, repository: str, name: str, target: str, now: dateti
         if removed.version in versions:
             raise Invalid({"version": f"{removed.version} is reserved in {target}"})
     _check_dependencies(tx, releases, repository, name, target)
+    moved_settings.deny_rules(tx, repository, name, target)
     cascade.check_move(tx, repository, name, target)
     quotas.check(tx, target, size=sum(release.size for release in releases), new_package=True)
 

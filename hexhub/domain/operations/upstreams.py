@@ -25,6 +25,7 @@ from hexhub.schema import (
     Organization,
     PrefetchedFile,
     ReleaseFacts,
+    Rule,
     Setting,
     UpstreamRemoval,
 )
@@ -215,7 +216,7 @@ def _lock(name: str) -> str:
 
 
 class RemoveUpstream(batches.Operation, frozen=True, kw_only=True):
-    """Deletes the cache rows of a removed upstream. Its lock keeps a successor from serving them."""
+    """Deletes a removed upstream's cache rows and rules. Its lock keeps them from a successor."""
 
     kind = "upstream remove"
 
@@ -243,4 +244,6 @@ class RemoveUpstream(batches.Operation, frozen=True, kw_only=True):
             tx.delete(facts)
         for mark in batch.take(tx.scan(PrefetchedFile, self.name)):
             tx.delete(mark)
+        for rule in batch.take(tx.scan(Rule, self.name)):
+            tx.delete(rule)
         return self if batch.has_more else batches.Done("The upstream is removed.")

@@ -1,7 +1,7 @@
 """Rules that block releases in a repository.
 
 The rules of `hexpm` apply to upstream releases, and an organization's rules to its own packages.
-`evaluation` applies them.
+A vendor repository has only `deny` rules. `evaluation` applies them.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from fnmatch import fnmatchcase, translate
 from typing import Any, TypeAlias
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit, cluster_version, managed_items, typed_names
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.rules import license_rules
 from hexhub.errors import Errors, Invalid, Malformed, NotFound
@@ -24,9 +24,10 @@ from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.registry_values import (
     Severity,
 )
-from hexhub.schema import PUBLIC, Organization, Rule
+from hexhub.schema import PUBLIC, NamedUpstream, Organization, Rule
 
 PATTERN = re.compile(r"[A-Za-z0-9_*]{1,128}")
+ID_WORDS_MAX = 10
 AGE = re.compile(r"([0-9]{1,5})(h|d|w|mo)")
 HOURS = {"h": 1, "d": 24, "w": 24 * 7, "mo": 24 * 30}
 SEVERITIES = tuple(each.name.lower() for each in Severity)
@@ -68,10 +69,8 @@ class RuleSet:
 
     def needs_licenses(self, name: str, version: str) -> bool:
         """Whether a license rule applies to this release, and no `allow` or `deny` overrides it."""
-        patterns = (rule.pattern for rule in self._automatic if rule.kind == license_rules.KIND)
-        return any(fnmatchcase(name, each) for each in patterns) and not self.decisive(
-            name, version
-        )
+        applies = any(rule.kind == license_rules.KIND for rule in self.automatic(name))
+        return applies and not self.decisive(name, version)
 
     @property
     def needs_facts(self) -> bool:
@@ -80,7 +79,7 @@ class RuleSet:
 
     def automatic(self, name: str) -> list[Rule]:
         """Return the cooldown, retired, advisory and license rules that match a package."""
-        return [rule for rule in self._automatic if fnmatchcase(name, rule.pattern)]
+        return [rule for rule in self._automatic if _names(rule, name)]
 
     def filter_index(self, path: str, entries: Mapping[str, bytes]) -> dict[str, bytes]:
         """Remove denied releases from the per-package entries of `names` or `versions`.
@@ -90,7 +89,7 @@ class RuleSet:
         denying = [translate(rule.pattern) for rule in self.rules if rule.kind == "deny"]
         if not denying:
             return dict(entries)
-        concerned = re.compile("|".join(denying)).match
+        concerned = re.compile("|".join(denying), re.IGNORECASE).match
         filtered = {}
         for name, entry in entries.items():
             left: bytes | None = entry
@@ -105,7 +104,7 @@ class RuleSet:
         return filtered
 
     def _filter_names(self, name: str, entry: bytes) -> bytes | None:
-        rules = [rule for rule in self._named if fnmatchcase(name, rule.pattern)]
+        rules = [rule for rule in self._named if _names(rule, name)]
         whole = max((rule for rule in rules if rule.requirement is None), key=_rank, default=None)
         some = any(rule.kind == "allow" and rule.requirement is not None for rule in rules)
         return None if whole is not None and whole.kind == "deny" and not some else entry
@@ -133,7 +132,7 @@ class RuleSet:
 
     def decisive(self, name: str, version: str) -> Rule | None:
         """Return the most specific matching `allow` or `deny` rule."""
-        matching = [rule for rule in self._named if _matches(rule, name, version)]
+        matching = [rule for rule in self._named if matches(rule, name, version)]
         return max(matching, key=_rank, default=None)
 
 
@@ -144,8 +143,26 @@ def _rank(rule: Rule) -> tuple[bool, bool, int, bool]:
     return exact, rule.requirement is not None, letters, rule.kind == "deny"
 
 
-def _matches(rule: Rule, name: str, version: str) -> bool:
-    if not fnmatchcase(name, rule.pattern):
+def is_grant(rule: Rule) -> bool:
+    """Whether a rule allows releases or a license, instead of blocking them."""
+    return rule.kind == "allow" or (rule.value or "").startswith("allow ")
+
+
+def names_exactly(rule: Rule, name: str) -> bool:
+    """Whether a rule's pattern matches a name in its letter case."""
+    return fnmatchcase(name, rule.pattern)
+
+
+def _names(rule: Rule, name: str) -> bool:
+    """A block ignores case. A grant must not, or it would cover a package that imitates a name."""
+    if is_grant(rule):
+        return names_exactly(rule, name)
+    return fnmatchcase(name.lower(), rule.pattern.lower())
+
+
+def matches(rule: Rule, name: str, version: str) -> bool:
+    """Whether a rule's pattern and requirement select a release."""
+    if not _names(rule, name):
         return False
     if rule.requirement is None:
         return True
@@ -172,11 +189,12 @@ def build_rule(
     requirement: object,
     value: object,
     now: datetime,
-    repository: str = PUBLIC,
+    repository: str | None = None,
 ) -> Rule:
-    """Validate user input and build a rule. Raises Invalid with all errors."""
+    """Validate user input and build a rule. `pattern` may name the repository. Raises Invalid with all errors."""
     errors: dict[str, str | Errors] = {}
-    kind, names = rule_names.stored_id(kind), str(pattern)
+    kind = rule_names.stored_id(kind)
+    repository, names = typed_names.split_package(str(pattern), repository, "pattern")
     if not isinstance(pattern, str) or not PATTERN.fullmatch(names):
         errors["pattern"] = "must be a package's name, with * for any characters"
     if requirement is not None:
@@ -199,7 +217,7 @@ def build_rule(
         # Several license rules can share a pattern, so the ID includes the license.
         id = f"{kind} {normalized}" + (f" of {names}" if names != "*" else "")
     return Rule(
-        repository=repository,
+        repository=repository or PUBLIC,
         id=id,
         kind=kind,
         pattern=names,
@@ -223,7 +241,7 @@ def _value(kind: str, value: object) -> str | None:
     raise Invalid({"kind": "must be allow, deny, cooldown, retired, advisory or license"})
 
 
-def parse_rule(text: str, now: datetime, repository: str = PUBLIC) -> Rule:
+def parse_rule(text: str, now: datetime, repository: str | None = None) -> Rule:
     """Parse a one-line rule. Raises Invalid.
 
     Examples: `deny left_pad < 1.4.0`, `cooldown 7d`, `advisory high acme_*`.
@@ -265,10 +283,40 @@ def _parse_severity(value: object) -> str:
     return str(value)
 
 
+def require_repository(view: View, repository: str) -> None:
+    """Raise NotFound unless this is the public repository, an organization's or a vendor's."""
+    if repository != PUBLIC and not (
+        view.get(Organization, repository) or view.get(NamedUpstream, repository)
+    ):
+        raise NotFound(f"there is no repository {repository[:100]}")
+
+
+def split_id(id: str, repository: str | None) -> tuple[str, str]:
+    """Return the repository and ID of a rule such as `deny acme/core`. Raises Invalid."""
+    words = id.split(" ", ID_WORDS_MAX)
+    for at, word in enumerate(words):
+        repository, words[at] = typed_names.split_package(word, repository, "id")
+    return repository or PUBLIC, " ".join(words)
+
+
+def suggest(view: View, id: str) -> list[str]:
+    """Name the rules of any repository that resemble an ID. This reads every rule."""
+    rules, id = list_all(view), rule_names.stored_id(id)
+    likely = [id, *typed_names.similar(id, (rule.id for rule in rules))]
+    found = [rule for each in likely for rule in rules if rule.id == each]
+    return [
+        f"'{rule_names.display_name(rule.id)}' of {rule.repository}"
+        for rule in found[: typed_names.SUGGESTIONS_MAX]
+    ]
+
+
 def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
     """Add a rule; one of the same id is replaced. Raises NotFound for an unknown repository."""
-    if rule.repository != PUBLIC and tx.get(Organization, rule.repository) is None:
-        raise NotFound(f"there is no repository {rule.repository[:100]}")
+    require_repository(tx, rule.repository)
+    if tx.get(NamedUpstream, rule.repository) is not None:
+        if rule.kind != "deny":
+            raise NotFound(f"{rule.repository} is a vendor repository, which has only deny rules")
+        cluster_version.require(tx, "0.7.0", "rules for a vendor repository")
     if rule.kind == license_rules.KIND:
         cluster_version.require_after_first_release(tx, "license rules")
     tx.put(rule)
@@ -278,13 +326,15 @@ def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
 
 def remove(
     tx: Transaction, origin: Origin, id: str, now: datetime, repository: str = PUBLIC
-) -> None:
-    """Remove a rule. Raises NotFound."""
+) -> list[str]:
+    """Remove a rule, and return warnings. Raises NotFound."""
     rule = tx.get(Rule, repository, rule_names.stored_id(id))
     if rule is None:
         raise NotFound(f"{repository[:100]} has no rule '{rule_names.display_name(id[:300])}'")
     tx.delete(rule)
     audit.record(tx, origin, "rule.remove", _audit_params(rule), now)
+    is_managed = managed_items.get_managed(tx, "rule", (repository, rule.id))
+    return [managed_items.restore_warning("this rule")] if is_managed else []
 
 
 def _audit_params(rule: Rule) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hexhub.domain.rules.known_package import KnownPackage
+from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, NotLicensed
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
@@ -53,10 +54,10 @@ class TarballDownloads:
         self._policy = files.tarball
         self._deferred_policy = replace(files.tarball, prepare=self.require_listed)
 
-    async def resolve(self, name: str, version: str) -> ResolvedRelease:
+    async def resolve(self, name: str, version: str, rules: RuleSet) -> ResolvedRelease:
         """Find a release. Raises NotFound, also for a withheld name."""
         self._names.require_public(name)
-        cached, rules = self._index.get(_path(name, version)), self._verdicts.rules
+        cached = self._index.get(_path(name, version))
         if cached is None:
             # An uncached entry is fetched first, or the two downloads would share one deadline.
             if self._is_public and not rules.rules and self._index.get(f"packages/{name}"):
@@ -81,6 +82,18 @@ class TarballDownloads:
         if not self._verdicts.rules.rules:
             return None
         return (await self._verdicts.require_allowed(release.known, release.version)).until
+
+    async def preview(self, name: str, version: str, rules: RuleSet) -> tuple[Verdict, bool]:
+        """Take a download's steps up to its verdict. Also returns whether the release was found."""
+        try:
+            release = await self.resolve(name, version, rules)
+            if release.is_deferred:
+                release = await self.package_with(name, version)
+            known, is_found = release.known, True
+        except HubError:  # a rule may precede its release
+            known, is_found = await self._releases.cached_package(name), False
+        found = await self._verdicts.of_release(known, version, rules=rules, download=is_found)
+        return found.verdict, is_found
 
     async def fetch(self, release: ResolvedRelease, until: datetime | None) -> CacheResult:
         """Return the tarball, which is fresh for as long as its verdict holds.

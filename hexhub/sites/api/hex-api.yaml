@@ -190,6 +190,16 @@ paths:
                           type: string
                         before: {}
                         after: {}
+                        suggestions:
+                          description: The likely targets of a rule that matches nothing.
+                          type: array
+                          items:
+                            type: string
+                        warnings:
+                          description: Why a rule may have no effect.
+                          type: array
+                          items:
+                            type: string
                         withholds:
                           description: The cached upstream packages that a reserved name withholds.
                           type: array

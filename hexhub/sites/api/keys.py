@@ -113,6 +113,9 @@ async def delete(call: Call) -> StreamResponse:
             given = keys.find(view, owner, call.path["key"], call.now).permissions
             _owner(call, view, key_permissions.role_to_grant(call.path["organization"], given))
     key = await hub.store.transact(keys.revoke, call.origin, owner, call.path["key"], call.now)
+    if not itself:  # a key that revokes itself may be unable to list the others
+        for warning in (await key_warnings.describe_revocation(hub, key)).warnings:
+            responses.prepend_message(call, warning)
     with hub.store.view() as view:
         value = render.key(hub, view, key, call.actor)
     return responses.resource(call, value)

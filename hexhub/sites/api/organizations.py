@@ -16,6 +16,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import Membership, Organization
 from hexhub.sites.api import access, render, user_details
 from hexhub.sites.api.pipeline import api
+from hexhub.sites.shared.configuration.hub_config import member_warnings
 
 routes = Routes(api)
 
@@ -139,4 +140,6 @@ async def remove(call: Call) -> StreamResponse:
         call.message = responses.quoted_message(hint)
     if report.ownerships:
         responses.prepend_message(call, report.ownership_warning)
+    for warning in await member_warnings(call.hub, name, who):
+        responses.prepend_message(call, warning.rstrip("."))
     return responses.empty()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from datetime import datetime, timedelta
 from typing import Literal
 
@@ -26,6 +27,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse, Organization, User
 from hexhub.sites.operator.paging import list_response, table_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.shapes import MATCH
 from hexhub.sites.operator.specs import Query, Spec
 from hexhub.sites.shared.accounts import account_emails, key_warnings
 from hexhub.tasks import missing_administrators
@@ -220,7 +222,7 @@ async def create_key(
         hub.secret_hash(secret),
         call.now,
     )
-    warnings = await key_warnings.missing_dependencies(hub, key)
+    warnings = key_warnings.renamed(name, key) + await key_warnings.missing_dependencies(hub, key)
     with hub.store.view() as view:
         return {"key": _key(view, key), "secret": secret, "warnings": warnings}
 
@@ -246,16 +248,17 @@ async def list_keys(
 
 
 @routes.delete("/keys/{name}", allow=WRITE)
-@Spec(returns={"key": KEY}, may_be_empty=("org",))
+@Spec(returns=({"key": KEY}, MATCH), may_be_empty=("org",))
 async def revoke_key(call: Call, *, user: Query[str | None], org: Query[str | None]) -> object:
-    """Revoke a key."""
+    """Revoke a key. `suggestions` names its namesakes that still work."""
     with call.hub.store.view() as view:
         owner = _owner(view, user, org)
     key = await call.hub.store.transact(
         keys.revoke, operator_origin(call), owner, call.path["name"], call.now
     )
+    match = await key_warnings.describe_revocation(call.hub, key)
     with call.hub.store.view() as view:
-        return {"key": _key(view, key)}
+        return {"key": _key(view, key)} | asdict(match)
 
 
 @routes.post("/keys/{name}/permissions", allow=WRITE)
@@ -277,6 +280,8 @@ async def change_permissions(
         change, operator_origin(call), owner, call.path["name"], permission, call.now
     )
     warnings = await key_warnings.missing_dependencies(hub, key)
+    if remove:
+        warnings += (await key_warnings.describe_revocation(hub, key)).warnings
     with hub.store.view() as view:
         return {"key": _key(view, key), "warnings": warnings}
 

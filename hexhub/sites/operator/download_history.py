@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from hexhub.derived import table_scans
+from dataclasses import asdict
+
 from hexhub.domain.accounts import viewers
-from hexhub.domain.catalog.download_history_search import PAGE_SIZE_MAX, Filter, search
+from hexhub.domain.catalog.download_history_search import PAGE_SIZE_MAX, Filter
 from hexhub.formats.repository.download_events import HistoryEntry
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import READ, operator_pipeline
+from hexhub.sites.operator.shapes import MATCH
 from hexhub.sites.operator.specs import Query, Spec
+from hexhub.sites.shared.catalog.download_history import read_page
 
 routes = Routes(operator_pipeline)
 
@@ -17,8 +20,9 @@ routes = Routes(operator_pipeline)
 @routes.get("/downloads", allow=READ)
 @Spec(
     returns=(
-        {"downloads": [dict.fromkeys(HistoryEntry._fields, "str")]},
+        {"downloads": [dict.fromkeys((*HistoryEntry._fields, "credential"), "str")]},
         "{next: str|null, retention_days: int, dropped: int, limits: [str]}",
+        MATCH,
     )
 )
 async def list_downloads(
@@ -39,20 +43,11 @@ async def list_downloads(
     wanted = Filter(
         package=package or "", version=version or "", user=user or "", org=org or "", key=key or ""
     )
-    store, days = call.hub.store, call.hub.access_settings.download_history_days
-    page = await table_scans.read_in_thread(
-        store,
-        search,
-        viewers.UNRESTRICTED,
-        wanted,
-        days=days,
-        after=after or "",
-        size=PAGE_SIZE_MAX,
-    )
+    page = await read_page(call.hub, viewers.UNRESTRICTED, wanted, after or "", size=PAGE_SIZE_MAX)
     return {
-        "downloads": [entry._asdict() for entry in page.entries],
+        "downloads": [entry._asdict() | {"credential": entry.credential} for entry in page.entries],
         "next": page.next,
-        "retention_days": days,
+        "retention_days": call.hub.access_settings.download_history_days,
         "dropped": page.dropped,
         "limits": page.limits,
-    }
+    } | asdict(page.match)

@@ -92,7 +92,11 @@ def _user_exists(view: View, person: str) -> bool:
 def _missing_below(call: Call, view: View) -> Iterator[str]:
     path = call.path
     organization = path.get("organization", "")
-    if "who" in path and view.get(Membership, organization, path["who"].lower()) is None:
+    if (
+        organization
+        and "who" in path
+        and view.get(Membership, organization, path["who"].lower()) is None
+    ):
         yield f"{path['who']} is not a member of {organization}"
     if "policy" in path and view.get(Policy, organization, path["policy"]) is None:
         yield f"{organization} has no policy {path['policy']}"
@@ -113,6 +117,8 @@ def _missing_below(call: Call, view: View) -> Iterator[str]:
         yield f"there is no package {repository}/{name}"
     if "version" in path and view.get(Release, repository, name, path["version"]) is None:
         yield f"{repository}/{name} has no version {path['version']}"
+    if "who" in path:
+        yield f"{path['who']} is not an owner of {repository}/{name}"
 
 
 def _texts(call: Call, *fields: str) -> list[str]:

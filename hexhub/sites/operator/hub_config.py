@@ -47,7 +47,10 @@ def _for_earlier_cli(file: HubFile) -> HubFile:
 
 
 @routes.put("/setup", allow=WRITE)
-@Spec(returns="[{sign=operation: str, part=item: str, before: any, after: any, withholds~: [str]}]")
+@Spec(
+    returns="""[{sign=operation: str, part=item: str, before: any, after: any, withholds~: [str],
+    suggestions~: [str], warnings~: [str]}]"""
+)
 async def apply(
     call: Call, *, files: list[dict[str, object]], prune: bool, dry_run: bool
 ) -> object:

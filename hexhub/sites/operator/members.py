@@ -15,6 +15,7 @@ from hexhub.sites.operator.access_review import GRANT, OWNERSHIP
 from hexhub.sites.operator.paging import list_response, table_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
+from hexhub.sites.shared.configuration.hub_config import member_warnings
 
 routes = Routes(operator_pipeline)
 
@@ -84,7 +85,7 @@ async def set_role(call: Call, *, role: str) -> object:
 @Spec(
     returns=(
         """{username: str, not_removed: str|null, keys_left=remaining_keys: [str],
-    canceled_invitations: [str], canceled_approvals: [str]}""",
+    canceled_invitations: [str], canceled_approvals: [str], warnings: [str]}""",
         {"remaining_grants": [GRANT], "remaining_ownerships": [OWNERSHIP]},
     )
 )
@@ -105,4 +106,5 @@ async def remove(call: Call) -> object:
         "canceled_approvals": report.approvals,
         "remaining_grants": [asdict(grant) for grant in report.remaining],
         "remaining_ownerships": [asdict(each) for each in report.ownerships],
+        "warnings": await member_warnings(call.hub, call.path["organization"], call.path["who"]),
     }

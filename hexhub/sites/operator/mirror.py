@@ -8,7 +8,16 @@ from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
-from hexhub.errors import BadUpstreamResponse, HubError, Invalid, NotFound, StateConflict
+from hexhub.domain.accounts import viewers
+from hexhub.domain.core.typed_names import split_package
+from hexhub.errors import (
+    BadUpstreamResponse,
+    HubError,
+    Invalid,
+    NotFound,
+    StateConflict,
+    Unavailable,
+)
 from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -21,6 +30,7 @@ from hexhub.schema import PUBLIC, CachedFile
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
+from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.configuration import upstreams
 
 routes = Routes(operator_pipeline)
@@ -28,18 +38,25 @@ routes = Routes(operator_pipeline)
 CACHED_FILE = """{path: str, size: int, sha256: str, etag: str|null, upstream: str,
     fetched_at: time, removed_at: time|null, checked_at: time, used_at: time, tls_only: bool}"""
 
+EVICTED_AT_ONCE = 1000
 FILE_RESULT = "{path: str, status: str, why=reason: str}"
 UPSTREAM = {"upstream": str | None}
 """The query parameter that selects a named upstream."""
 
 
-def require_mirror(call: Call) -> Mirror:
+def require_mirror(call: Call, upstream: str | None = None) -> Mirror:
     """Return the mirror that `upstream` names, or the public one. Raises Invalid, NotFound."""
-    if (name := call.query.get("upstream") or PUBLIC) != PUBLIC:
+    if (name := upstream or call.query.get("upstream") or PUBLIC) != PUBLIC:
         return upstreams.require(call.hub, name).mirror
     if call.hub.mirror is None:
         raise Invalid({"upstream": "the mirror is disabled: UPSTREAM_ENABLED is false"})
     return call.hub.mirror
+
+
+def _select_package(call: Call, package: str | None) -> tuple[Mirror, str | None]:
+    """Accept `UPSTREAM/NAME` instead of the parameter `upstream`."""
+    upstream, name = split_package(package or "", call.query.get("upstream"), "package")
+    return require_mirror(call, upstream), package and name
 
 
 def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
@@ -67,7 +84,11 @@ async def list_cached(
     call: Call, *, package: Query[str | None], after: Query[str | None]
 ) -> StreamResponse:
     """Every cached file, or those of one package."""
-    mirror = require_mirror(call)
+    mirror, package = _select_package(call, package)
+    if package:
+        await typed_packages.suggest_in_header(
+            call, viewers.UNRESTRICTED, mirror.upstream.name, package
+        )
     with call.hub.store.view() as view:
         rows = mirror.cached.scan(view, after or "")
         rows = (row for row in rows if package is None or _belongs_to_package(row, package))
@@ -152,7 +173,7 @@ async def evict(
     call: Call, *, path: str | None, package: str | None, quota: int | None, dry_run: bool
 ) -> object:
     """Evict a path, a package or the files over a quota. `dry_run` only lists them."""
-    mirror = require_mirror(call)
+    mirror, package = _select_package(call, package)
     prefetched: list[str] = []
     if path is not None:
         prefetched = mirror.prefetched.among([path])
@@ -176,13 +197,22 @@ async def evict(
     if not dry_run:
         if path is not None:
             await mirror.evict_path(path)
-        elif package is not None:
-            mirror.evict(rows)
         else:
-            mirror.evict_for_quota(rows)
+            await _evict_in_batches(mirror, rows, for_quota=package is None)
         await mirror.flush()
         await mirror.prefetched.unmark(prefetched)
     return value
+
+
+async def _evict_in_batches(mirror: Mirror, rows: list[CachedFile], *, for_quota: bool) -> None:
+    """The index buffers a limited number of changes, and discards the oldest. Raises Unavailable."""
+    evict = mirror.evict_for_quota if for_quota else mirror.evict
+    for start in range(0, len(rows), EVICTED_AT_ONCE):
+        if start and not await mirror.flush():
+            raise Unavailable(
+                "the eviction is incomplete, because the cluster cannot write: run it again"
+            )
+        evict(rows[start : start + EVICTED_AT_ONCE])
 
 
 @routes.get("/mirror/evicted", allow=READ)

@@ -6,13 +6,18 @@ from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.accounts import viewers
+from hexhub.domain.catalog.typed_packages import Intent
+from hexhub.domain.core.typed_names import Match
 from hexhub.domain.rules import upstream_names
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, AllowedName, ReservedName
+from hexhub.schema import PUBLIC, AllowedName, Removed, ReservedName
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.shapes import MATCH
 from hexhub.sites.operator.specs import Spec
+from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.configuration import name_changes
 
 routes = Routes(operator_pipeline)
@@ -38,7 +43,9 @@ async def list_allowed(call: Call) -> StreamResponse:
 
 
 @routes.post("/names/allowed", allow=WRITE)
-@Spec(returns=(ALLOWED_NAME, "{withholds: [str], overridden_by: [str]}"), status=201)
+@Spec(
+    returns=(ALLOWED_NAME, "{withholds: [str], overridden_by: [str], warnings: [str]}"), status=201
+)
 async def allow(call: Call, *, repository: str, name: str, wins: str | None) -> object:
     """Allow a name that also exists upstream. `wins` selects the package to serve.
 
@@ -48,10 +55,14 @@ async def allow(call: Call, *, repository: str, name: str, wins: str | None) -> 
     hub = call.hub
     with hub.store.view() as view:
         upstream_names.check_exception(view, repository, name, "own" if wins is None else wins)
+        is_removed = view.get(Removed, repository, name, "") is not None
     wins = wins or await name_changes.default_winner(hub, repository, name)
     effects = {
         "withholds": name_changes.withheld_by_exception(hub, repository, name, wins),
         "overridden_by": name_changes.overriding(hub, repository, name) if wins == "own" else [],
+        "warnings": [f"{repository}/{name} was removed, so it can never be published again."]
+        if is_removed
+        else [],
     }
     row = await hub.store.transact(
         upstream_names.allow, operator_origin(call), repository, name, wins, call.now
@@ -106,13 +117,20 @@ async def list_reserved(call: Call) -> StreamResponse:
 
 
 @routes.post("/names/reserved", allow=WRITE)
-@Spec(returns="{pattern: str, withholds: [str]}", status=201)
+@Spec(returns=("{pattern: str, withholds: [str]}", MATCH), status=201)
 async def reserve(call: Call, *, pattern: str) -> object:
     """Reserve names by a pattern."""
     pattern = upstream_names.parse_pattern(pattern)
     withholds = await name_changes.withheld_by_reservation(call.hub, pattern)
     await call.hub.store.transact(upstream_names.reserve, operator_origin(call), pattern, call.now)
-    return {"pattern": pattern, "withholds": withholds}
+    match = Match([f"{PUBLIC}/{name}" for name in withholds])
+    (found,) = await typed_packages.resolve_all(
+        call.hub, viewers.UNRESTRICTED, [(PUBLIC, pattern, Intent.SEARCH_OR_BLOCK)]
+    )
+    # A reservation usually precedes its package, so only a near miss is worth a warning.
+    if not withholds and (likely := [each for each in found.suggestions if each.is_mirrored]):
+        match.warn("The reservation withholds no cached package", likely)
+    return {"pattern": pattern, "withholds": withholds} | asdict(match)
 
 
 @routes.delete("/names/reserved/{pattern}", allow=WRITE)

@@ -14,13 +14,14 @@ from aiohttp.web import StreamResponse
 from cluster import ClusterError
 from hexhub.domain.accounts import continued_access, permissions
 from hexhub.domain.core import audit
-from hexhub.errors import HubError, Unauthenticated
+from hexhub.errors import HubError, NotFound, Unauthenticated
 from hexhub.formats.network.admin_requests import Scope, behavior_of
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Handler
 from hexhub.sites.operator.error_details import explain_error
 from hexhub.sites.operator.specs import check_parameters
+from hexhub.sites.operator.suggestions import add_suggestions
 
 READ = Access("a hub administrator with admin:read", credentials=True, operator=True)
 """The route changes nothing, and returns no secret and no package content."""
@@ -66,6 +67,10 @@ async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
         return await handler(call)
     except (HubError, ClusterError) as error:
         detailed = explain_error(call, error) if isinstance(error, HubError) else error
+        if isinstance(detailed, NotFound):
+            detailed = await add_suggestions(
+                call, call.route.pattern.removeprefix(ADMIN_API), detailed
+            )
         return responses.error_object(call, detailed, "json")
 
 

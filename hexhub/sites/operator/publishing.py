@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.publishing import approvals, secret_scans
 from hexhub.errors import NotFound
+from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Package, Release
+from hexhub.schema import PUBLIC, Organization, Package, Release
 from hexhub.sites.operator.command_jobs import request_key
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
+from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.releases.publishing import approve_release, change_rules
 from hexhub.tasks.secret_scans import rescan_job
 
@@ -52,8 +55,10 @@ async def change(call: Call) -> object:
 @Spec(returns=PUBLISHING)
 async def show_of_package(call: Call) -> object:
     """Return a package's own publishing requirements."""
+    package = call.path["repository"], call.path["name"]
+    await typed_packages.suggest_in_header(call, viewers.UNRESTRICTED, *package)
     with call.hub.store.view() as view:
-        rules = publishing_rules.get_rules(view, call.path["repository"], call.path["name"])
+        rules = publishing_rules.get_rules(view, *package)
     return publishing_rules.serialize_with_votes(rules)
 
 
@@ -84,6 +89,8 @@ async def list_staged(call: Call, *, repository: Query[str | None]) -> StreamRes
     """List releases awaiting approval, optionally in one `repository`."""
     with call.hub.store.view() as view:
         rows = [approvals.current(view, row) for row in approvals.list_stored(view, repository)]
+        if repository and repository != PUBLIC and view.get(Organization, repository) is None:
+            responses.prepend_message(call, f"warning: there is no repository {repository[:100]}")
     return list_response(
         call,
         [

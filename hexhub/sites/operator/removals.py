@@ -9,12 +9,13 @@ from aiohttp.web import StreamResponse
 from cluster import View
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.catalog import downloads, owners
+from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.lifecycle import organization_removal, package_moves, removals
 from hexhub.errors import NotFound
 from hexhub.formats.packages.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Organization, Package
+from hexhub.schema import PUBLIC, Organization, Package, Removed
 from hexhub.sites.operator.paging import list_response, table_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
@@ -106,24 +107,40 @@ async def remove_owner(call: Call) -> object:
 
 
 @routes.post(f"{PACKAGE}/move", allow=WRITE)
-@Spec(returns="{repository: str, name: str, owners: [str], publishers: [str], dropped: [str]}")
+@Spec(
+    returns="""{repository: str, name: str, owners: [str], publishers: [str], dropped: [str],
+    rules~: [str], managed~: [str], warnings: [str]}"""
+)
 async def move(call: Call, *, to: str) -> object:
-    """Move a package to another repository."""
-    moved = await call.hub.jobs.operations.run(
-        package_moves.move,
-        operator_origin(call),
-        call.path["repository"],
-        call.path["name"],
-        to,
-        call.now,
+    """Move a package to another repository, with its deny rules."""
+    hub, repository, name = call.hub, call.path["repository"], call.path["name"]
+    before = await hub.registry.filtered.blocked(repository, name)
+    moved = await hub.jobs.operations.run(
+        package_moves.move, operator_origin(call), repository, name, to, call.now
     )
-    return {"repository": to, "name": call.path["name"]} | moved
+    after, warnings = await hub.registry.filtered.blocked(to, name), []
+    if served := [version for version in before if version not in after]:
+        remedy = "Remove them" if to == PUBLIC else f"Add a rule for {to}"
+        warnings.append(
+            f"Versions that a rule of {repository} blocked are now served: {abbreviate(served)}. "
+            f"{remedy} to stop that."
+        )
+    if blocked := [version for version in after if version not in before]:
+        warnings.append(f"A rule of {to} now blocks these versions: {abbreviate(blocked)}.")
+    if kinds := moved.get("managed"):
+        warnings.append(
+            f"hub.yaml manages items of this package ({', '.join(kinds)}). Move their entries "
+            f"from {repository} to {to}, or the next prune deletes them."
+        )
+    return {"repository": to, "name": name, "warnings": warnings} | moved
 
 
 @routes.post(f"{PACKAGE}/releases/{{version}}/remove", allow=WRITE)
-@Spec(returns="{repository: str, name: str, erasure_problem~: str, version: str}")
+@Spec(
+    returns="{repository: str, name: str, erasure_problem~: str, version: str, package_removed: bool}"
+)
 async def remove_release(call: Call, *, reason: str) -> object:
-    """Remove a release."""
+    """Remove a release. The last published one takes the package and its name with it."""
     path = call.path
     await call.hub.jobs.operations.run(
         removals.remove_release,
@@ -134,7 +151,9 @@ async def remove_release(call: Call, *, reason: str) -> object:
         reason,
         call.now,
     )
-    return dict(path) | _erasure(call)
+    with call.hub.store.view() as view:
+        is_lost = view.get(Removed, path["repository"], path["name"], "") is not None
+    return {**path, "package_removed": is_lost, **_erasure(call)}
 
 
 def _erasure(call: Call) -> dict[str, str]:

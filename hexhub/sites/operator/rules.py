@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
+from hexhub.domain.core.typed_names import Match, split_package
 from hexhub.domain.rules import release_rules
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Rule
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
+from hexhub.sites.operator.shapes import MATCH
 from hexhub.sites.operator.specs import Query, Spec
-from hexhub.sites.shared.configuration import rule_verdicts
+from hexhub.sites.shared.configuration import rule_effects, rule_verdicts
 from hexhub.sites.shared.projects import projects_locks
 
 routes = Routes(operator_pipeline)
@@ -42,7 +46,7 @@ def _build_rule(call: Call, values: Mapping[str, object]) -> Rule:
         values.get("requirement"),
         values.get("value"),
         call.now,
-        str(values.get("repository") or PUBLIC),
+        str(values.get("repository") or ""),
     )
 
 
@@ -56,7 +60,7 @@ async def list_rules(call: Call) -> StreamResponse:
 
 @routes.post("/rules", allow=WRITE)
 @Spec(
-    returns=RULE,
+    returns=(RULE, MATCH),
     body={
         "kind": str,
         "pattern": str | None,
@@ -67,20 +71,36 @@ async def list_rules(call: Call) -> StreamResponse:
     status=201,
 )
 async def add(call: Call) -> object:
-    """Add a rule."""
+    """Add a rule. `matched` has up to 100 known releases that it blocks or allows."""
     rule = await call.hub.store.transact(
         release_rules.add, operator_origin(call), _build_rule(call, call.body)
     )
-    return _rule_json(rule)
+    return _rule_json(rule) | asdict(await rule_effects.describe(call.hub, rule))
+
+
+@routes.get("/rules/review", allow=READ)
+@Spec(returns=[(RULE, "{suggestions: [str], warnings: [str]}")], paginated=True)
+async def review(call: Call) -> StreamResponse:
+    """List the rules that match nothing, although the hub knows a likely target."""
+    rules = await table_scans.read_in_thread(call.hub.store, release_rules.list_all)
+    found = zip(rules, await rule_effects.review(call.hub, rules), strict=True)
+    rows = [
+        _rule_json(rule) | {"suggestions": match.suggestions, "warnings": match.warnings}
+        for rule, match in found
+        if match.suggestions
+    ]
+    return list_response(call, rows)
 
 
 @routes.post("/rules/remove", allow=WRITE)
-@Spec(returns="{id: str, repository: str}")
+@Spec(returns="{id: str, repository: str, warnings: [str]}")
 async def remove(call: Call, *, id: str, repository: str | None) -> object:
     """Remove a rule."""
-    where = repository or PUBLIC
-    await call.hub.store.transact(release_rules.remove, operator_origin(call), id, call.now, where)
-    return {"id": id, "repository": where}
+    where, id = release_rules.split_id(id, repository)
+    warnings = await call.hub.store.transact(
+        release_rules.remove, operator_origin(call), id, call.now, where
+    )
+    return {"id": id, "repository": where, "warnings": warnings}
 
 
 @routes.post("/rules/lock", allow=READ)
@@ -99,8 +119,11 @@ async def identify_releases(call: Call, *, file: Query[str | None]) -> object:
 
 @routes.post("/rules/judge", allow=READ)
 @Spec(
-    returns="""{repository: str, name: str, version: str, refused: bool, rule: str|null,
+    returns=(
+        """{repository: str, name: str, version: str, refused: bool, rule: str|null,
     why=reason: str, until: time|null, removed: bool, signature_failure: str|null}""",
+        MATCH,
+    ),
     may_be_empty=("repository",),
 )
 async def evaluate(
@@ -111,10 +134,19 @@ async def evaluate(
     repository: str | None,
     extra: list[dict[str, object]] | None,
 ) -> object:
-    """Evaluate a release against the stored rules and the simulated rules in `extra`."""
-    repository = repository or PUBLIC
-    more = [_build_rule(call, each) for each in extra or ()]
-    verdict = await rule_verdicts.evaluate_release(call.hub, repository, name, version, more)
+    """Evaluate a release against the stored rules and the simulated rules in `extra`.
+
+    Without `extra`, `matched` names the release, or `warnings` state that it is unknown.
+    """
+    repository, name = split_package(name, repository)
+    hub, repository = call.hub, repository or PUBLIC
+    if extra is None:
+        verdict, match = await rule_verdicts.explain(
+            hub, viewers.UNRESTRICTED, repository, name, version
+        )
+    else:  # the names come from a lock file
+        more, match = [_build_rule(call, each) for each in extra], Match()
+        verdict = await rule_verdicts.evaluate_release(hub, repository, name, version, more)
     failure = None
     if (mirror := call.hub.upstreams.mirror(repository)) is not None:
         status = await mirror.releases.cached(name, version)
@@ -129,4 +161,4 @@ async def evaluate(
         "until": verdict.until,
         "removed": await rule_verdicts.removed_upstream(call.hub, repository, name, version),
         "signature_failure": failure,
-    }
+    } | asdict(match)

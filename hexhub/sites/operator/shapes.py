@@ -19,6 +19,9 @@ from hexhub.sites.operator.standard_names import Aliases
 
 Shape: TypeAlias = "str | list[Any] | Mapping[str, Any] | tuple[Shape, ...]"
 
+MATCH = "{matched: [str], suggestions: [str], warnings: [str]}"
+"""The fields of `typed_names.Match`."""
+
 _TYPES = {"str": "string", "time": "string", "int": "integer", "float": "number", "bool": "boolean"}
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.accounts import viewers
 from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -12,6 +13,7 @@ from hexhub.schema import Publisher
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
+from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.releases import trusted_publishing as shared
 
 routes = Routes(operator_pipeline)
@@ -69,8 +71,11 @@ async def test_issuer(call: Call) -> object:
 @Spec(returns=[PUBLISHER], paginated=True)
 async def list_publishers(call: Call) -> StreamResponse:
     """The publishers of a package."""
+    package = call.path["repository"], call.path["package"]
     with call.hub.store.view() as view:
-        rows = publishers.of_package(view, call.path["repository"], call.path["package"])
+        rows = publishers.of_package(view, *package)
+    if not rows:
+        await typed_packages.suggest_in_header(call, viewers.UNRESTRICTED, *package)
     return list_response(call, rows, _shown)
 
 

@@ -70,9 +70,15 @@ async def test_packages_are_listed_with_versions_owners_and_downloads(node: Node
         ("org delete nope --dry-run", "there is no organization nope"),
         ("user disable nobody", "there is no user nobody"),
         ("package list nope", "there is no repository nope"),
-        ("package remove nope/core --reason x", "there is no repository nope"),
+        (
+            "package remove nope/core --reason x",
+            "there is no repository nope. Did you mean acme/core?",
+        ),
         ("package remove acme/nothere --reason x", "there is no package acme/nothere"),
-        ("package remove acme/core 9.0.0 --reason x", "acme/core has no version 9.0.0"),
+        (
+            "package remove acme/core 9.0.0 --reason x",
+            "acme/core has no version 9.0.0. Did you mean 1.0.0?",
+        ),
         ("package move acme/nothere hexpm", "there is no package acme/nothere"),
         ("policy delete acme nope", "acme has no policy nope"),
         ("client remove nope", "there is no client nope"),

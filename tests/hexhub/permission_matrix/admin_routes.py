@@ -63,6 +63,7 @@ READ = (
     "GET /retention",
     "GET /retention/{repository}",
     "GET /rules",
+    "GET /rules/review",
     "POST /rules/judge",
     "POST /rules/lock",
     "POST /package-export/lock",

@@ -1,16 +1,16 @@
-"""Lists the private dependencies that a key for named packages cannot fetch.
-
-They are never added automatically, because a publisher could then widen the key.
-"""
+"""Warnings about a key that was created, changed or revoked."""
 
 from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
 
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
+from hexhub.domain.auth import typed_keys
 from hexhub.domain.catalog import packages
 from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.typed_names import Match
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import Malformed
 from hexhub.formats.packages import version
@@ -18,8 +18,25 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Key, Release, Requirement
 
 
+def renamed(requested: str, key: Key) -> list[str]:
+    """Return a warning if a new key did not receive the requested name."""
+    if key.name == requested:
+        return []
+    return [f"The new key is named {key.name}, because the key {requested} exists and still works."]
+
+
+async def describe_revocation(hub: Hub, key: Key) -> Match:
+    """Name a revoked key's remaining namesakes, for a caller who may list its owner's keys."""
+    return await table_scans.read_in_thread(
+        hub.store, typed_keys.describe_revocation, key, hub.now()
+    )
+
+
 async def missing_dependencies(hub: Hub, key: Key) -> list[str]:
-    """Return one warning for each dependency that the packages' latest releases need and lack."""
+    """Return one warning for each dependency that the packages' latest releases need and lack.
+
+    They are never added automatically, because a publisher could then widen the key.
+    """
     named = permissions.named_packages(Actor(key=key))
     pending: list[tuple[str, str, str | None]] = [(*package, None) for package in named]
     covered, followed, warnings = set(named), set(), []

@@ -20,20 +20,21 @@ from hexhub.domain.hub_config import (
     config_items,
     earlier_applies,
     hub_config,
+    member_entries,
     table_exports,
 )
 from hexhub.domain.hub_config.config_items import ALLOWED_NAME, Name, Parts
 from hexhub.domain.hub_config.hub_config import PlanRollback, TooManyChanges
 from hexhub.domain.hub_config.steps import Change, Step
 from hexhub.domain.operations.batches import Started
-from hexhub.domain.rules import upstream_names
+from hexhub.domain.rules import release_rules, upstream_names
 from hexhub.errors import HubError, Invalid, Malformed, StateConflict
 from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.schema import AllowedName, ApplyStep, ReservedName, SetUpPart
-from hexhub.sites.shared.configuration import name_changes
+from hexhub.sites.shared.configuration import name_changes, rule_effects
 from hexhub.sites.shared.configuration.webhooks import WebhookCipher
 from hexhub.task_runner import Task
 from hexhub.tasks import sso_group_roles
@@ -67,7 +68,19 @@ async def apply(
         replace(each, withholds=tuple(withheld.get((each.kind, each.name), ())))
         for each in ((await request.dry_run()).changes if plan else await request.apply())
     ]
+    await _add_rule_warnings(hub, changes, now)
     return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))
+
+
+async def _add_rule_warnings(hub: Hub, changes: list[Change], now: datetime) -> None:
+    added = {at: each for at, each in enumerate(changes) if each.kind == "rule" and each.after}
+    rules = await asyncio.to_thread(
+        lambda: [release_rules.parse_rule(each.after, now, each.name[0]) for each in added.values()]
+    )
+    for at, match in zip(added, await rule_effects.review(hub, rules), strict=True):
+        changes[at] = replace(
+            changes[at], suggestions=tuple(match.suggestions), warnings=tuple(match.warnings)
+        )
 
 
 async def _withheld(
@@ -98,6 +111,13 @@ def _new_patterns(hub: Hub, wanted: dict[str, Parts]) -> list[str]:
         reserved = {row.pattern for row in view.scan(ReservedName)}
     patterns = (name[0] for name in wanted[RESERVED_NAME] if name[0] not in reserved)
     return [each for each in patterns if upstream_names.PATTERN.fullmatch(each)]
+
+
+async def member_warnings(hub: Hub, organization: str, who: str) -> list[str]:
+    """Return a warning if the next apply would restore a removed member."""
+    return await table_scans.read_in_thread(
+        hub.store, member_entries.restore_warnings, organization, who
+    )
 
 
 async def export_config(hub: Hub) -> HubFile:

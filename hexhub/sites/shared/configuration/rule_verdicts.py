@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import replace
 
-from hexhub.domain.catalog import hosted_verdicts
+from hexhub.domain.accounts.viewers import Viewer
+from hexhub.domain.catalog import packages
+from hexhub.domain.catalog.typed_packages import Intent
+from hexhub.domain.core.typed_names import Match
+from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import RuleSet, Verdict
-from hexhub.errors import HubError, NotFound
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, Organization, Rule
+from hexhub.schema import Rule
+from hexhub.sites.shared.catalog import typed_packages
+from hexhub.sites.shared.configuration import rule_effects
 
 REMOVED = "the upstream removed it, and only a cached tarball is kept for lock files"
 
@@ -24,28 +28,47 @@ async def evaluate_release(
 
     Raises NotFound for an unknown repository.
     """
+    return (await _preview_download(hub, repository, name, version, extra))[0]
+
+
+async def explain(
+    hub: Hub, viewer: Viewer, repository: str, name: str, version: str
+) -> tuple[Verdict, Match]:
+    """Like `evaluate_release` for a typed name, which may not be that of any release."""
+    verdict, is_found = await _preview_download(hub, repository, name, version, ())
+    if is_found is None:
+        with hub.store.view() as view:
+            is_found = bool(packages.get_visible_release(view, viewer, repository, name, version))
+    if is_found:
+        match = Match([f"{repository}/{name} {version}"])
+        if verdict.refused and verdict.rule is not None:
+            rule_effects.warn_of_older_members(hub, match, verdict.rule, name)
+        return verdict, match
+    match = await typed_packages.check(hub, viewer, repository, name, version, Intent.EXACT)
+    if not match.warnings:
+        match.warn("The upstream did not confirm this release, so the verdict uses cached data")
+    return verdict, match
+
+
+async def _preview_download(
+    hub: Hub, repository: str, name: str, version: str, extra: Iterable[Rule]
+) -> tuple[Verdict, bool | None]:
+    """Return a download's verdict and, unless the name is hosted, whether the mirror finds it."""
     with hub.store.view() as view:
-        if repository != PUBLIC and view.get(Organization, repository) is None:
-            raise NotFound(f"no repository {repository[:100]}")
-        more = [rule for rule in extra if rule.repository == repository]
-        rules = RuleSet([*hub.registry.filtered.rules.for_repository(repository).rules, *more])
-        mirror, is_hosted = hub.mirror, hub.source_of(repository, name) is PackageSource.HOSTED
-        if mirror is None or is_hosted:
-            return hosted_verdicts.of_release(view, rules, repository, name, version, hub.now())
-    is_requestable = False
-    if rules.needs_facts:
-        with suppress(HubError):  # rules then fail closed, unless the entry is cached
-            await mirror.releases.package(name)
-            is_requestable = True
-    known = await mirror.releases.cached_package(name)
-    found = await mirror.verdicts.of_release(known, version, rules=rules, download=is_requestable)
+        release_rules.require_repository(view, repository)
+    filtered, mirror = hub.registry.filtered, hub.upstreams.mirror(repository)
+    more = [rule for rule in extra if rule.repository == repository]
+    rules = RuleSet([*filtered.rules.for_repository(repository).rules, *more])
+    if mirror is None or mirror.names.source(name) is PackageSource.HOSTED:
+        return filtered.verdict(repository, name, version, rules), None
+    verdict, is_found = await mirror.preview_tarball(name, version, rules)
     if await removed_upstream(hub, repository, name, version):
-        return replace(found.verdict, why=f"{found.verdict.why}; {REMOVED}")
-    return found.verdict
+        verdict = replace(verdict, why=f"{verdict.why}; {REMOVED}")
+    return verdict, is_found
 
 
 async def removed_upstream(hub: Hub, repository: str, name: str, version: str) -> bool:
     """Whether the upstream is known to have removed a release."""
-    if hub.mirror is None or repository != PUBLIC:
+    if (mirror := hub.upstreams.mirror(repository)) is None:
         return False
-    return (await hub.mirror.releases.cached(name, version)).state is State.REMOVED
+    return (await mirror.releases.cached(name, version)).state is State.REMOVED

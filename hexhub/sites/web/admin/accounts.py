@@ -14,6 +14,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, Package, User
 from hexhub.sites.shared.accounts import account_emails
+from hexhub.sites.shared.configuration.hub_config import member_warnings
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import api_key_forms, form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -221,11 +222,14 @@ async def put_member(call: Call) -> StreamResponse:
     try:
         if not role:
             report = await store.transact(organizations.remove_member, origin, name, who, now)
+            managed = await member_warnings(call.hub, name, who)
             if report.not_removed:
-                return _render_organizations(call, error_message=report.not_removed)
-            if report.ownerships:
-                message = f"Member removed. {report.ownership_warning}"
-                return pages.redirect("/admin/organizations", message=message)
+                return _render_organizations(
+                    call, error_message=" ".join([report.not_removed, *managed])
+                )
+            if report.ownerships or managed:
+                message = f"Member removed. {report.ownership_warning}".strip()
+                return pages.redirect("/admin/organizations", message=message, warnings=managed)
         elif there:
             member = await store.transact(organizations.set_role, origin, name, who, role, now)
             if member.role != role:

@@ -6,12 +6,14 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.domain.accounts import viewers
+from hexhub.domain.core.typed_names import Match, abbreviate, split_package
 from hexhub.domain.rules import license_rules, release_rules
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Organization, Package, Rule
-from hexhub.sites.shared.configuration import rule_verdicts
+from hexhub.schema import PUBLIC, NamedUpstream, Organization, Package, Rule
+from hexhub.sites.shared.configuration import rule_effects, rule_verdicts
 from hexhub.sites.web.admin import mirror_cache, pipeline
 from hexhub.sites.web.common import form_errors, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -27,18 +29,26 @@ KINDS = (
     ("deny", "Deny: block packages by name"),
     ("allow", "Allow: exempt packages from other rules"),
 )
+PREFILLED = ("kind", "repository", "pattern", "requirement")
 SEVERITIES = tuple(each for each in release_rules.SEVERITIES if each != "none")
 
 
 @routes.get("/rules", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
     """List the rules and, if the query names a release, evaluate it."""
-    verdict = None
-    name, version = str(call.query.get("name", "")), str(call.query.get("version", ""))
-    if name and version:
-        where = str(call.query.get("repository", PUBLIC))
-        verdict = await rule_verdicts.evaluate_release(call.hub, where, name, version)
-    return _rules(call, name=name, version=version, verdict=verdict)
+    name, version = (str(call.query.get(each, "")).strip() for each in ("name", "version"))
+    if not (name and version):
+        return _rules(call, name=name, version=version)
+    where, package = split_package(name, _chosen(str(call.query.get("repository", ""))))
+    verdict, match = await rule_verdicts.explain(
+        call.hub, viewers.UNRESTRICTED, where or PUBLIC, package, version
+    )
+    return _rules(call, name=name, version=version, verdict=verdict, match=match)
+
+
+def _chosen(repository: str) -> str | None:
+    """The forms preselect the public repository, so that value does not contradict `ORG/NAME`."""
+    return None if repository == PUBLIC else repository
 
 
 def _rules(
@@ -50,10 +60,12 @@ def _rules(
     name: str = "",
     version: str = "",
     verdict: object = None,
+    match: Match | None = None,
 ) -> Response:
     with call.hub.store.view() as view:
         found = release_rules.list_all(view)
         repositories = [PUBLIC, *(row.name for row in view.scan(Organization))]
+        repositories += [row.name for row in view.scan(NamedUpstream)]
     return pipeline.page(
         "rules.html",
         status=status,
@@ -65,7 +77,9 @@ def _rules(
         blocks=blocks,
         severities=SEVERITIES,
         name=name,
-        version=version,
+        tested_version=version,
+        match=match,
+        prefilled={key: call.query[key] for key in PREFILLED if key in call.query},
         verdict=verdict,
         has_mirror=call.hub.mirror is not None,
     )
@@ -86,7 +100,7 @@ async def add_rule(call: Call) -> StreamResponse:
             form_text(call, "requirement") or None,
             value or None,
             call.now,
-            form_text(call, "repository") or PUBLIC,
+            _chosen(form_text(call, "repository")),
         )
     except Invalid as error:
         return _rules(
@@ -95,11 +109,17 @@ async def add_rule(call: Call) -> StreamResponse:
     if rule.kind == "deny" and not rule.pattern.strip("*") and "sure" not in call.body:
         return _rules(call, status=422, blocks=await _in_use(call, rule.repository))
     await call.hub.store.transact(release_rules.add, call.origin, rule)
-    return pages.redirect("/admin/rules")
+    match = await rule_effects.describe(call.hub, rule)
+    verb = "allows" if rule.kind == "allow" else "blocks"
+    effect = f" It {verb} {abbreviate(match.matched)}." if match.matched else ""
+    return pages.redirect("/admin/rules", message=f"Rule added.{effect}", warnings=match.warnings)
 
 
 async def _in_use(call: Call, repository: str) -> str:
     """Return the formatted number of packages that a deny-all rule would block."""
+    if (vendor := call.hub.upstreams.get(repository)) is not None:
+        counts = [len(rows) async for rows in vendor.mirror.cached.batches("packages/")]
+        return pluralize(sum(counts), "package")
     if repository != PUBLIC:
         with call.hub.store.view() as view:
             return pluralize(view.count(Package, repository), "package")
@@ -111,7 +131,7 @@ async def _in_use(call: Call, repository: str) -> str:
 async def remove_rule(call: Call) -> StreamResponse:
     """Remove a rule."""
     where = form_text(call, "repository") or PUBLIC
-    await call.hub.store.transact(
+    warnings = await call.hub.store.transact(
         release_rules.remove, call.origin, form_text(call, "id"), call.now, where
     )
-    return pages.redirect("/admin/rules")
+    return pages.redirect("/admin/rules", warnings=warnings)

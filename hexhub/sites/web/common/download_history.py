@@ -5,17 +5,18 @@ from __future__ import annotations
 from codecs import BOM_UTF8
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import fields
+from functools import partial
 from urllib.parse import urlencode
 
 from aiohttp.web import StreamResponse
 
-from hexhub.derived import table_scans
-from hexhub.domain.catalog.download_history_search import Filter, Page, search
+from hexhub.domain.catalog.download_history_search import Filter, Page
 from hexhub.errors import BadRequest, NotFound
 from hexhub.formats.repository.download_events import HistoryEntry
 from hexhub.formats.text.spreadsheet import csv_line
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
+from hexhub.sites.shared.catalog import download_history
 from hexhub.sites.web.common import pages
 
 
@@ -24,13 +25,10 @@ async def respond(
 ) -> StreamResponse:
     """Render a page of the downloads that match the request's filter, or export them all."""
     values = {field.name: call.query.get(field.name, "").strip() for field in fields(Filter)}
-    wanted, days = Filter(**values), call.hub.access_settings.download_history_days
-
-    async def read_page(after: str) -> Page:
-        return await table_scans.read_in_thread(
-            call.hub.store, search, call.viewer, wanted, days=days, after=after, hub_wide=hub_wide
-        )
-
+    wanted = Filter(**values)
+    read_page = partial(
+        download_history.read_page, call.hub, call.viewer, wanted, hub_wide=hub_wide
+    )
     try:
         page = await read_page(call.query.get("after", ""))
     except (BadRequest, NotFound) as error:

@@ -7,6 +7,7 @@ session and the target path, so neither a link nor another tab can show a false 
 from __future__ import annotations
 
 import hmac
+from collections.abc import Sequence
 from urllib.parse import quote, unquote
 
 from aiohttp.web import StreamResponse
@@ -15,6 +16,8 @@ from hexhub.http.call import Call
 
 COOKIE = "hexhub-flash"
 MAX_AGE_S = 60
+ENCODED_SIZE_MAX = 3500
+"""Browsers discard a cookie above 4 KB."""
 DEFAULT = "Saved."
 
 INTERMEDIATE_STEPS = (
@@ -29,7 +32,6 @@ MESSAGES = {
     "/admin/keys/revoke": "API key revoked.",
     "/admin/mails/again": "Email queued for delivery.",
     "/admin/organizations": "Organization created.",
-    "/admin/rules/new": "Rule added.",
     "/admin/rules/remove": "Rule removed.",
     "/admin/kept/{name}/forget": "Removed from the cache.",
     "/admin/packages/{repository}/{name}/remove": "Removed from the repository.",
@@ -60,12 +62,19 @@ def attach_default(call: Call, response: StreamResponse) -> None:
     pattern = call.route.pattern
     completed = response.status == 303 and not pattern.startswith(INTERMEDIATE_STEPS)
     if completed and COOKIE not in response.cookies:
-        attach(call, response, MESSAGES.get(pattern, DEFAULT))
+        attach(call, response, None)
 
 
-def attach(call: Call, response: StreamResponse, message: str) -> None:
-    """Show `message` once on the target of a redirect. An empty message shows nothing."""
-    text = quote(message, safe="")
+def attach(
+    call: Call, response: StreamResponse, message: str | None, warnings: Sequence[str] = ()
+) -> None:
+    """Show `message` once on the target of a redirect. None selects the route's default.
+
+    An empty message shows nothing. The layout shows each further line as a warning.
+    """
+    if message is None:
+        message = MESSAGES.get(call.route.pattern, DEFAULT)
+    text = quote("\n".join((message, *warnings)), safe="")[:ENCODED_SIZE_MAX]
     response.set_cookie(
         COOKIE,
         f"{text}:{_signature(call, response.headers['Location'], text)}",

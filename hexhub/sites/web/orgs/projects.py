@@ -7,11 +7,13 @@ from typing import Any
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import organizations, permissions
+from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.projects import accepted_advisories, projects
 from hexhub.errors import BadRequest, Errors, Invalid, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, ProjectFindings, ProjectLock
+from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.projects import lock_reports, projects_json, projects_locks, projects_sbom
 from hexhub.sites.web.common import chart, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
@@ -112,7 +114,7 @@ async def _index(
     package, requirement_text = (
         str(call.query.get(each, "")).strip() for each in ("package", "versions")
     )
-    found, error_message = None, None
+    found, error_message, match = None, None, None
     if package:
         repository, _, name = package.lower().rpartition("/")
         try:
@@ -122,6 +124,10 @@ async def _index(
             )
         except Invalid as error:
             error_message = str(error.errors["requirement"])
+        if not found:
+            match = await typed_packages.check(
+                call.hub, call.viewer, repository or PUBLIC, name, "", Intent.EXACT
+            )
     head: dict[str, Any] = {"organization": None}
     if one is not None:
         with call.hub.store.view() as view:
@@ -136,6 +142,7 @@ async def _index(
         status=422 if errors else 200,
         errors=errors or {},
         writable=writable,
+        warnings=match.warnings if match else (),
         **head,
         owner=names[0] if names else None,
         gate=setup_snippets.gate(call.hub.url, names[0]) if names else None,

@@ -196,7 +196,13 @@ async def test_changes_during_the_copy_arrive_in_the_target(scene):
     assert (await scene.mara.post(f"{path}/1.0.1/retire", {"reason": "security"})).status == 204
     refused = await scene.publish("zenith", "2.0.0")
     assert (refused.status, job in refused.value["message"]) == (409, True)
-    assert await scene.finish(job) == {"owners": [], "publishers": [], "dropped": []}
+    assert await scene.finish(job) == {
+        "owners": [],
+        "publishers": [],
+        "dropped": [],
+        "rules": [],
+        "managed": [],
+    }
     assert await scene.served("zenith") == VERSIONS - {"1.0.0"} | {"0.5.0"}
     assert scene.rows(s.Release, "zenith", "core", "1.0.1")[0].retirement is not None
 

@@ -1,0 +1,135 @@
+"""Reports the releases that a rule affects, and the targets that it probably misses."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from hexhub.domain.accounts import viewers
+from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
+from hexhub.domain.core import cluster_version
+from hexhub.domain.core.typed_names import MATCHED_MAX, Match, abbreviate, suggest_versions
+from hexhub.domain.rules import release_rules
+from hexhub.domain.rules.release_rules import Blocked
+from hexhub.formats.configuration.rule_names import display_name
+from hexhub.hub import Hub
+from hexhub.schema import PUBLIC, Rule
+from hexhub.sites.shared.catalog import typed_packages
+
+PACKAGES_MAX = 200
+"""The number of packages whose releases are evaluated for one rule."""
+
+
+async def describe(hub: Hub, rule: Rule) -> Match:
+    """Return the known releases that a new rule blocks or, for an `allow` rule, allows."""
+    (found,) = await _resolve(hub, [rule])
+    match, targets = await _check(hub, rule, found), _governed(found)
+    if targets and found.suggestions and rule.repository == PUBLIC and "*" not in rule.pattern:
+        match.warn(f"{_title(rule)} applies only to {targets[0]}", found.suggestions)
+    overridden: list[str] = []
+    for target in targets[:PACKAGES_MAX]:
+        versions = await _selected_versions(hub, rule, target)
+        blocked = await _blocked(hub, target, versions)
+        for version in versions:
+            if _has_effect(rule, blocked, version):
+                match.matched.append(f"{target} {version}")
+            elif rule.kind in ("allow", "deny"):
+                overridden.append(f"{target} {version}")
+    if overridden:
+        outcome = "allows" if rule.kind == "deny" else "blocks"
+        match.warn(f"Another rule takes precedence, and still {outcome} {abbreviate(overridden)}")
+    if len(targets) > PACKAGES_MAX or len(match.matched) > MATCHED_MAX:
+        del match.matched[MATCHED_MAX:]
+        match.warn(f"The list of releases is incomplete. Matching packages: {len(targets):,}")
+    return match
+
+
+async def review(hub: Hub, rules: Sequence[Rule]) -> list[Match]:
+    """Return the warnings about each rule's name and versions. The rules need not be stored."""
+    resolved = await _resolve(hub, rules) if rules else []
+    return [await _check(hub, rule, found) for rule, found in zip(rules, resolved, strict=True)]
+
+
+def warn_of_older_members(hub: Hub, match: Match, rule: Rule, name: str) -> None:
+    """Warn if a rule blocks a package only on the members that ignore letter case."""
+    with hub.store.view() as view:
+        is_upgraded = cluster_version.all_members_run(view, "0.7.0")
+    if not is_upgraded and not release_rules.names_exactly(rule, name):
+        match.warn(f"Members before 0.7.0 still serve {name}. Add a rule with that letter case")
+
+
+async def _resolve(hub: Hub, rules: Sequence[Rule]) -> list[Resolution]:
+    names = [(rule.repository, rule.pattern, _intent(rule)) for rule in rules]
+    return await typed_packages.resolve_all(hub, viewers.UNRESTRICTED, names)
+
+
+async def _known_versions(hub: Hub, target: Target) -> list[str]:
+    return await typed_packages.versions_of(hub, viewers.UNRESTRICTED, target)
+
+
+def _intent(rule: Rule) -> Intent:
+    return Intent.EXACT if release_rules.is_grant(rule) else Intent.SEARCH_OR_BLOCK
+
+
+def _title(rule: Rule) -> str:
+    return f"The rule '{display_name(rule.id)}' of {rule.repository}"
+
+
+def _governed(found: Resolution) -> list[Target]:
+    return [each for each in found.matched if each.is_mirrored or each.repository != PUBLIC]
+
+
+async def _check(hub: Hub, rule: Rule, found: Resolution) -> Match:
+    await asyncio.sleep(0)
+    match, targets = Match(), _governed(found)
+    if not rule.pattern.strip("*"):
+        return match
+    if not found.matched:
+        match.warn(f"{_title(rule)} matches no known package", found.suggestions)
+    elif not targets:
+        match.suggestions.append(str(found.matched[0]))
+        match.warn(
+            f"{_title(rule)} does not apply to {found.matched[0]}, which is published on this hub. "
+            "To stop its downloads, remove the release",
+            found.suggestions,
+        )
+    else:
+        target = targets[0]
+        warn_of_older_members(hub, match, rule, target.name)
+        if (
+            rule.requirement
+            and len(targets) == 1
+            and not await _selected_versions(hub, rule, target)
+        ):
+            versions = await _known_versions(hub, target)
+            close = await asyncio.to_thread(suggest_versions, rule.requirement, versions)
+            match.warn(
+                f"{_title(rule)} matches no known release", [f"{target} {each}" for each in close]
+            )
+    return match
+
+
+async def _selected_versions(hub: Hub, rule: Rule, target: Target) -> list[str]:
+    versions = await _known_versions(hub, target)
+    return await asyncio.to_thread(
+        lambda: [each for each in versions if release_rules.matches(rule, target.name, each)]
+    )
+
+
+async def _blocked(hub: Hub, target: Target, versions: list[str]) -> Blocked:
+    if (mirror := hub.upstreams.mirror(target.repository)) is None:
+        return await hub.registry.filtered.blocked(target.repository, target.name)
+    known = await mirror.releases.cached_package(target.name)
+    found = await mirror.verdicts.of_package(known, download=False)
+    blocked = {key: each for key, each in found.blocked.items() if key not in found.unchecked}
+    for version in set(versions) - known.releases.keys():  # cached, but removed upstream
+        verdict = (await mirror.verdicts.of_release(known, version, download=False)).verdict
+        if verdict.refused:
+            blocked[version] = verdict
+    return blocked
+
+
+def _has_effect(rule: Rule, blocked: Blocked, version: str) -> bool:
+    if (verdict := blocked.get(version)) is None:
+        return rule.kind == "allow"
+    return rule.kind == "deny" or (verdict.rule is not None and verdict.rule.id == rule.id)

@@ -1,0 +1,218 @@
+"""Results name what they matched, what they lose, and what would undo them."""
+
+import asyncio
+import html
+import json
+import re
+
+import pytest
+
+from hexhub.cli.doctor import check_rules
+from hexhub.cli.framework.node import Options
+from hexhub.domain.core import cluster_version
+from hexhub.mirror.cache import cache_index
+from hexhub.sites.operator import mirror as mirror_routes
+from tests.hexhub.browser import Browser
+from tests.hexhub.cli.test_typed_names import scene
+from tests.hexhub.orphans import orphans
+
+__all__ = ["scene"]
+PASSWORD = "a good password"
+VENDOR_TARBALLS = [
+    f"{base}/oban/tarballs/oban_pro-1.0.0.tar" for base in ("/upstreams", "/repos", "/repo/repos")
+]
+
+
+async def value(scene, line):
+    return json.loads((await scene.run(f"{line} --json")).out)
+
+
+async def apply(scene, config, options=""):
+    (scene.folder / "hub.yaml").write_text(json.dumps(config))
+    return await value(scene, f"apply -f {scene.folder}/hub.yaml {options}")
+
+
+async def browser_of(scene, name, **more):
+    await scene.hub.user(name, password=PASSWORD, **more)
+    browser = Browser(scene.hub)
+    await browser.sign_in(name, PASSWORD)
+    return browser
+
+
+async def test_a_rule_lists_its_releases_or_its_likely_target(scene):
+    await scene.publish("acme/billing", "1.1.0")
+    await scene.run("rules allow acme/billing --version 1.1.0")
+    added = await value(scene, "rules deny acme/Billing")
+    assert added["matched"] == ["acme/billing 1.0.0"]
+    assert "still allows acme/billing 1.1.0" in added["warnings"][0]
+    missed = await value(scene, "rules deny twin")
+    assert (missed["matched"], missed["suggestions"]) == ([], ["acme/twin", "zenith/twin"])
+    await scene.run("rules deny not_published_yet")
+    options = Options(str(scene.node.data_dir), None, hub="")
+    (finding,) = await asyncio.to_thread(lambda: list(check_rules(options)))
+    assert (
+        "'deny twin' of hexpm matches no known package. Did you mean acme/twin" in finding.message
+    )
+    assert (await scene.node("rules", "deny", "acme/twin", "--repository", "zenith")).code == 5
+
+
+async def test_a_grant_or_a_deletion_never_guesses(scene):
+    await scene.run("rules deny acme/*")
+    await scene.run("rules allow acme/Billing")
+    for line, suggestion in {
+        "package remove acme/Billing --reason x": "acme/billing",
+        "package remove acme/billing 1.0 --reason x": "1.0.0",
+        "package remove-owner hexpm/billing olaf": "acme/billing",
+        "key revoke Deploy --org acme": "deploy",
+    }.items():
+        output = await scene.node(*line.split())
+        assert (output.code, f"Did you mean {suggestion}?" in output.err) == (3, True), output
+    assert await scene.fetch("acme/billing", scene.people["deploy"]) == 403
+
+
+async def test_suggestions_name_only_what_the_caller_may_read(scene):
+    browser = await browser_of(scene, "vera")
+    hidden = {
+        "package=biling": "acme/billing",
+        "package=oban_pr": "oban/oban_pro",
+        "org=acme&key=deplyo": "deploy",
+    }
+    for query in hidden:
+        assert "Did you mean" not in (await browser.get(f"/dashboard/downloads?{query}")).text
+    await scene.run("org member add acme vera --role admin")
+    for query, name in hidden.items():
+        assert f"Did you mean {name}?" in (await browser.get(f"/dashboard/downloads?{query}")).text
+    assert "Did you mean acme/twin?" in (await browser.get("/projects?package=twin")).text
+
+
+async def test_only_a_deny_rule_that_names_the_vendor_blocks_its_release(scene):
+    async def statuses():
+        return {(await scene.mara.get(path)).status for path in 3 * VENDOR_TARBALLS}
+
+    await scene.run("rules deny *")
+    await scene.run("rules deny acme/*")
+    assert (await scene.node("rules", "cooldown", "7d", "--repository", "oban")).code == 3
+    assert await statuses() == {200}
+    await scene.run("rules deny oban/oban_pro --version '== 1.0.0'")
+    assert await statuses() == {403}
+    assert (await scene.mara.get("/repo/repos/oban/packages/oban_pro")).status == 403
+    rules = (await value(scene, "export"))["rules"]
+    assert rules == ["deny *", "deny oban/oban_pro == 1.0.0"]
+    assert await apply(scene, {"rules": rules}) == []
+    await scene.run("upstream remove oban --yes")
+    with scene.hub.hub.store.view() as view:
+        assert orphans(view) == []
+
+
+async def test_a_block_that_an_older_member_ignores_is_refused_or_reported(scene, monkeypatch):
+    monkeypatch.setitem(cluster_version.SCHEMA_OF_RELEASE, "0.7.0", 99)
+    assert "until every cluster member" in (await scene.node("rules", "deny", "oban/oban_pro")).err
+    for line in ("rules deny Jason", "rules explain jason 1.0.0"):
+        assert "Members before 0.7.0 still serve jason" in (await scene.run(line)).err
+
+
+async def test_a_release_page_links_to_the_form_that_blocks_it(scene):
+    browser = await browser_of(scene, "root", admin=True)
+    await scene.run("org member add acme root")
+    assert "Block release" not in (await browser.get("/packages/open")).text
+    link = re.search(r'href="([^"#]+)#add-rule', (await browser.get("/packages/acme/billing")).text)
+    form = await browser.get(html.unescape(link[1]))
+    for option in ("deny", "acme"):
+        assert re.search(rf'<option\s+value="{option}"\s+selected', form.text)
+    await browser.submit(form, "/admin/rules/new", kind="deny", repository="acme")
+    assert "It blocks acme/billing 1.0.0" in (await browser.get("/admin/rules")).text
+    assert await scene.fetch("acme/billing") == 403
+    await browser.send("/admin/rules", "/admin/rules/new", kind="deny", pattern="moved")
+    page = await browser.get("/admin/rules")
+    assert "Did you mean zenith/moved?" in page.text
+    page = await browser.get("/admin/rules?repository=hexpm&name=moved&version=1.0.0")
+    assert "Did you mean zenith/moved?" in page.text
+    assert "HexHub 1.0.0" not in page.text
+
+
+async def test_a_renamed_key_is_named_on_stderr(scene):
+    output = await scene.run("key create ci --org acme")
+    assert (len(output.out.split()), "is named ci-3" in output.err) == (1, True)
+    assert (await value(scene, "key revoke ci-2 --org acme"))["suggestions"] == ["ci", "ci-3"]
+    response = await scene.mara.delete("/api/orgs/acme/keys/ci")
+    assert "still work: ci-3" in response.headers["X-Hex-Message"]
+
+
+@pytest.mark.parametrize("entry", ["vera", "vera@example.org"])
+async def test_removing_a_managed_member_names_the_file(scene, entry):
+    await apply(scene, {"organizations": {"acme": {"members": {entry: "read"}}}})
+    vera = await scene.hub.user("vera")
+    assert await scene.fetch("acme/billing", vera) == 200
+    assert "hub.yaml manages" in (await scene.run("org member remove acme vera")).err
+    assert await scene.fetch("acme/billing", vera) == 404
+    assert (await value(scene, "org member remove acme olaf"))["warnings"] == []
+
+
+async def test_a_move_carries_deny_rules_and_managed_items(scene):
+    job = {"claims": {"repository": "a/b"}, "workflow": "a.yml", "repositories": ["acme", "zenith"]}
+    items = {
+        "rules": ["deny Billing == 1.0.0"],
+        "publishers": {"billing": [job]},
+        "packages": {"billing": {"approvals": 1}},
+    }
+    await apply(scene, {"organizations": {"acme": items}})
+    moved = await value(scene, "package move acme/billing zenith")
+    assert await scene.fetch("zenith/billing") == 403
+    assert moved["rules"] == ["deny Billing == 1.0.0"]
+    assert "next prune deletes them" in moved["warnings"][0]
+    pruned = await apply(scene, {"organizations": {"zenith": {"rules": items["rules"]}}}, "--prune")
+    assert [each["item"] for each in pruned] == [
+        "package approvals zenith billing",
+        "publisher zenith billing",
+    ]
+    assert (
+        "blocked are now served: 1.0.0"
+        in (await scene.run("package move zenith/billing hexpm")).err
+    )
+    assert await scene.fetch("hexpm/billing") == 200
+
+
+async def test_a_removal_says_when_the_name_is_lost(scene):
+    await scene.publish("acme/billing", "1.1.0")
+    for version, is_last in (("1.1.0", False), ("1.0.0", True)):
+        line = f"package remove acme/billing {version} --reason test"
+        assert ("never be published" in (await scene.run(f"{line} --dry-run")).err) == is_last
+        assert (await value(scene, line))["package_removed"] == is_last
+    assert "never be published" in (await scene.run("package allow acme/billing")).err
+    assert (await scene.publish("acme/billing", "2.0.0")).status == 422
+
+
+async def test_only_the_first_release_of_a_public_package_says_that_it_is_public(scene):
+    releases = ("hexpm/fresh", "1.0.0"), ("hexpm/fresh", "1.1.0"), ("acme/other", "1.0.0")
+    responses = [await scene.publish(*each) for each in releases]
+    assert ["is now a public" in each.headers.get("X-Hex-Message", "") for each in responses] == [
+        True,
+        False,
+        False,
+    ]
+
+
+async def test_a_private_export_needs_a_repository(scene):
+    await scene.run(f"package export {scene.folder}/export")
+    repos = scene.folder / "export/repos"
+    (scene.folder / "bare").mkdir()
+    (repos / "zenith/tarballs").rename(scene.folder / "bare/tarballs")
+    for folder, advice in {
+        repos / "acme": "signed for 'acme'",
+        scene.folder / "bare": "add --repository",
+        repos.parent: "repos/NAME",
+    }.items():
+        output = await scene.node("import", "static", str(folder), "--user", "mara")
+        assert (output.code, advice in output.err) == (2, True), output
+    assert await scene.fetch("hexpm/billing") == 404
+    (repos / "hexpm/packages/Thumbs.db").touch()
+    await scene.run(f"import static {repos}/hexpm --user mara")
+    assert (await scene.node("package", "export", f"{scene.folder}/s3://bucket")).code == 2
+
+
+async def test_an_eviction_can_exceed_the_write_buffer(scene, monkeypatch):
+    await scene.hub.hub.mirror.flush()
+    monkeypatch.setattr(cache_index, "WAITING_MAX", 1)
+    monkeypatch.setattr(mirror_routes, "EVICTED_AT_ONCE", 1)
+    assert len(await value(scene, "mirror evict jason")) == 2
+    assert (await scene.node("mirror", "show", "jason")).code == 3
