@@ -147,7 +147,7 @@ async def test_a_revoked_key_is_named_in_the_body_where_the_header_crashes(
 
 async def test_a_publisher_reads_what_is_odd_about_a_tarball(mara: Person) -> None:
     for name in ("odd", "plain"):  # a first release has its own message
-        await mara.publish(packages.package(name, "0.1.0"))
+        await mara.publish(packages.tarball(name, "0.1.0", {"lib/a.ex": b""}))
     odd = {f"lib/{name}.ex": b"" for name in ("a", "A", "b", "B", "c", "C", "d", "D")}
     told = await mara.publish(packages.tarball("odd", "1.0.0", odd))
     assert told.status == 201
