@@ -365,8 +365,7 @@ def restore(
     FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
     DATA_DIR must be empty, unless you add --replace. A warning names each access setting that is
     more open than at backup time. Objects are written to the configured STORAGE_TYPE, so a backup of
-    local storage can be restored to S3. For a tables-only backup, the objects that the storage
-    lacks are listed before anything is replaced, and with --dry-run.
+    local storage can be restored to S3.
     The restored hub neither deletes from the original's storage nor writes to its backup
     destination until you run `hexhub takeover`.
     Exit code 10: the hub was restored from a directory or bucket without the listed objects.

@@ -31,8 +31,7 @@ from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared, service_path
 from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration.strictness import BACKUP_KEEP
 from hexhub.local.mounts import mount_point
-from hexhub.storage.backends import adapt
-from hexhub.storage.custom import CustomStorage
+from hexhub.storage.backends import Layers, adapt, backend_of, layers_of
 from hexhub.storage.local import find_missing
 
 
@@ -154,9 +153,11 @@ class Restore:
         config = self.node.config
         storage = adapt(await components.open_storage(config))
         try:
-            if isinstance(storage, CustomStorage):  # the settings do not locate its objects
+            if layers_of(storage) == Layers():  # the settings do not locate a custom backend
                 with suppress(HubError, OSError):
-                    absent = await storage.missing(map(bytes.fromhex, self.shortfall.hosted))
+                    absent = await backend_of(storage).missing(
+                        map(bytes.fromhex, self.shortfall.hosted)
+                    )
                     self.shortfall.hosted = {each.hex() for each in absent}
             target = restore.Target(
                 data_dir=config.data_dir,
