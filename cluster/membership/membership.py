@@ -56,7 +56,7 @@ from cluster.membership.membership_messages import (
 from cluster.membership.promises import load_promise, save_promise
 from cluster.membership.versions import Versions, replicas_unsupported
 from cluster.storage import log_entries
-from cluster.transport.handshake import Address, Hello
+from cluster.transport.handshake import Address, Hello, format_address
 from cluster.transport.streams import FrameReader, FrameWriter, Streams
 
 log = logging.getLogger("cluster.membership")
@@ -164,6 +164,14 @@ class Membership:
         if not isinstance(reply, NodeState):
             raise LinkRefused(f"{peer.name} does not report its state")
         return peer, reply
+
+    async def reaches(self, member: str, address: Address) -> bool:
+        """Whether a new connection to an address leads to the member with this ID or name."""
+        try:
+            peer, _ = await self.query_state(address)
+        except (OSError, LinkRefused):
+            return False
+        return member in (peer.member, name_of(peer.member))
 
     async def request_promise(self, target: Address) -> bool:
         """Request a fresh node's promise to let this node form the cluster. True if granted."""
@@ -561,11 +569,20 @@ class Membership:
             return Rejection(
                 f"{peer.name} is {raft.commit - index} entries behind: it must join again"
             )
+        await self._require_connection(peer.member, peer.address)
         host, port = peer.address
         log.info("%s was added as a member at %s:%d", peer.member, host, port)
         async with self._versions.lock:
             return self._join_rejection(peer) or await self._change(
                 raft, MemberChange(ADD, peer.member, host, port)
+            )
+
+    async def _require_connection(self, member: str, address: Address) -> None:
+        """Raft works over a connection from either end, but streams to a voter need their own."""
+        if not await self.reaches(member, address):
+            raise NotJoined(
+                f"{self._node.name} cannot connect to {name_of(member)} at "
+                f"{format_address(address)}: open that port, or correct the advertised address"
             )
 
     async def _add_replica(self, raft: Raft, peer: Hello) -> Reply:
@@ -603,6 +620,7 @@ class Membership:
             await self._versions.enable_replicas(raft)
         else:
             await roles.check_promotion(raft, member)
+            await self._require_connection(member, self._node.addresses.get(member, ("", 0)))
         if member == raft.member:
             return await self._step_down()
         async with self._versions.lock:

@@ -108,8 +108,9 @@ class MaintenanceLoop:
             await self._network.require_membership().request_membership(raft.journal.last_index)
             self._node.waits_for = ""
         except NotJoined as error:
+            if self._node.waits_for != str(error):
+                log.warning("not a member yet: %s", error)
             self._node.waits_for = str(error)
-            log.warning("not a member yet: %s", error)
 
     def _expire_replicas(self, raft: Raft, now: float) -> None:
         configuration = raft.configuration

@@ -63,6 +63,7 @@ class Raft:
 @pytest.fixture
 def raft(monkeypatch):
     monkeypatch.setattr(roles, "RESPONSE_SECONDS", 0)
+    monkeypatch.setattr(Membership, "reaches", AsyncMock(return_value=True))
     return Raft()
 
 

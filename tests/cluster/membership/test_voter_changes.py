@@ -77,3 +77,25 @@ async def test_a_rejection_is_definite_only_if_every_attempt_was(
     monkeypatch.setattr(membership, "send_request", reply)
     with pytest.raises(error, match="rejected"):
         await b.leave()
+
+
+CLOSED = "127.0.0.2"
+"""The nodes listen only on 127.0.0.1."""
+
+
+async def test_a_node_becomes_a_voter_only_if_the_leader_can_connect_to_it(members):
+    a, b = await members.open("a"), await members.open("b")
+    await b.join(a.address)
+    b = await members.reopen("b", advertise=CLOSED)
+    await eventually(lambda: f"a cannot connect to b at {CLOSED}" in b.waits_for)
+    assert len(a.voters()) == 1
+    await members.reopen("b")
+    await eventually(lambda: len(a.voters()) == 2)
+
+
+async def test_a_replica_that_accepts_no_connection_is_not_promoted(members):
+    a = await members.open("a")
+    await members.join("b", a, replica=True, advertise=CLOSED)
+    with pytest.raises(NotJoined, match="a cannot connect to b"):
+        await a.promote("b")
+    assert len(a.voters()) == 1

@@ -74,6 +74,8 @@ def out_of_service(hub: Hub) -> str | None:
         return hub.state.current.summary
     if hub.node.rejoin_refusal:
         return "this replica cannot rejoin its cluster; see hexhub cluster status"
+    if hub.node.waits_for and not hub.node.raft.standing:
+        return "the leader has not added this node; see hexhub cluster status"
     if hub.stopping.is_set():
         return "stopping"
     return "drained" if hub.node.drained or hub.leaving.locked() else None
