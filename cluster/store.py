@@ -552,12 +552,21 @@ class Store:
             raise NoLeader("there is no leader")
         raise OutcomeUnknown("the write timed out and may or may not have been committed")
 
+    def require_writable(self) -> None:
+        """Raise DiskFull, DiskReadOnly or NoLeader if a write is certain to fail now."""
+        self._require_room()
+        if self._raft.cut_off:
+            raise NoLeader("there is no leader")
+
+    def _require_room(self) -> None:
+        if not self._room():
+            raise DiskFull("too little space is left on the disk of the data directory")
+
     async def _attempt(self, id: bytes, item: bytes, seconds: float) -> tuple[Outcome | bool, int]:
         """Propose once. Returns the outcome (else whether it certainly failed) and the index."""
         if self._closed:
             raise NoLeader("this node is closing")
-        if not self._room():
-            raise DiskFull("too little space is left on the disk of the data directory")
+        self._require_room()
         if len(self._queue) >= QUEUE_ITEMS_MAX or self._queue_bytes + len(item) > QUEUE_BYTES_MAX:
             raise Overloaded(f"{len(self._queue)} writes are waiting")
         pending = _PendingProposal(id, item, self._loop.create_future())

@@ -115,6 +115,7 @@ class Sender:
                 keys = mail_queue.due(view, self._now(), BATCH_MAX)
             if not keys:
                 return sent
+            self._store.require_writable()
             sent += await self._send_all(keys)
 
     async def _send_all(self, keys: list[mail_queue.MailKey]) -> int:

@@ -87,6 +87,7 @@ async def check_due_users(store: Store, provider: Provider, root: bytes, now: da
             with store.view() as view:
                 if failures >= CONSECUTIVE_FAILURES_MAX or not encryption.is_current(view, root):
                     return
+            store.require_writable()  # or the token would be spent, and its successor lost
             with batch.item(row.username):
                 try:
                     await _check_user(store, provider, settings, row, token, root, now)

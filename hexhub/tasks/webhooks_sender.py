@@ -163,6 +163,8 @@ class WebhookSender:
                 and self._backoffs.get((hook.organization, hook.id), (0.0, 0.0))[0] <= at
                 and deliveries.due(view, hook, now, 1)
             ]
+        if waiting:
+            self._store.require_writable()  # an unrecorded event would be sent again
         random.shuffle(waiting)  # so that no webhook starves
         for hook in waiting[: max(CONCURRENCY - len(self._work), 0)]:
             key = (hook.organization, hook.id)

@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from cluster import DiskFull
 from hexhub.domain.accounts import suspension, users
 from hexhub.domain.core import mail_queue, validation
 from hexhub.domain.core.audit import OPERATOR
@@ -295,3 +296,13 @@ async def test_without_a_server_mails_stay_to_be_read(tmp_path: Path) -> None:
             newest = mail_queue.newest(view, 10)[0]
         assert newest.template == "key_created"
         assert newest.values == {"name": "laptop", "owner": "mara"}
+
+
+async def test_the_server_is_not_contacted_while_the_disk_is_full(hub, mailbox, monkeypatch):
+    await queue(hub, "mara@example.org")
+    with monkeypatch.context() as patch:
+        patch.setattr(hub.hub.store, "_room", lambda: False)
+        with pytest.raises(DiskFull):
+            await hub.hub.sender.send_due()
+    assert not mailbox.goodbyes
+    assert await hub.hub.sender.send_due() == 1

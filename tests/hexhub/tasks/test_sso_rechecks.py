@@ -18,6 +18,7 @@ from hexhub.domain.sso import identities
 from hexhub.errors import Invalid
 from hexhub.schema import Identity, Mail, PendingSignUp, User
 from hexhub.sites.shared.accounts import sso_status
+from hexhub.task_runner import BatchFailed
 from hexhub.tasks import sso_rechecks
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
@@ -318,3 +319,13 @@ async def test_the_defaults_of_the_mapping_form_are_accepted(hub, acme, mara):
         page, "/admin/identity/groups", group="staff", organization=organization, role=role
     )
     assert saved.status == 303
+
+
+async def test_no_token_is_spent_while_the_disk_is_full(hub, acme, mara, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(hub.hub.store, "_room", lambda: False)
+        with pytest.raises(BatchFailed, match="too little space"):
+            await look(hub, HOUR)
+    assert "refresh" not in acme.asked
+    await look(hub)
+    assert (acme.asked.count("refresh"), lapsed(hub)) == (1, [])

@@ -341,3 +341,16 @@ async def test_an_exception_while_building_an_event_counts_as_an_attempt(
     async with sending(hub):
         await eventually(attempted)
     assert attempted()
+
+
+async def test_no_event_is_sent_while_the_disk_is_full(hub, mara, inbox, monkeypatch):
+    await added(hub, inbox)
+    await publish(mara, "1.0.0")
+    monkeypatch.setattr(hub.hub.store, "_room", lambda: False)
+    async with sending(hub, "127.0.0.1"):
+        await hub.run_until_idle()
+        assert "too little space" in hub.hub.tasks.statuses["webhooks"].last_error
+        monkeypatch.undo()
+        await hub.advance(5)
+        await settled(hub, 1)
+    assert len(inbox.messages) == 1
