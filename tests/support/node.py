@@ -184,7 +184,8 @@ class RunningNode:
     def has_tables(self) -> bool:
         """Whether its hub has replaced the startup server, which reported a quorum before 0.5.0."""
         try:
-            return b"not part of a cluster yet" not in self.request("GET", "/public_key").body
+            body = self.request("GET", "/public_key").body
+            return b"not part of a cluster yet" not in body and b"is catching up" not in body
         except (OSError, http.client.HTTPException):
             return False
 
