@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import math
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from datetime import UTC, datetime
@@ -111,15 +111,19 @@ class FetchCoordinator:
         streams.serve(self._service, self._serve)
 
     async def fetch(
-        self, path: str, newer_than: datetime | None, *, stores_body: bool = False
+        self,
+        path: str,
+        newer_than: datetime | None,
+        *,
+        stores_body: bool = False,
+        skip: Collection[str] = (),
     ) -> ValidatedFile | None:
         """Fetch through the responsible member; None means fetch directly. Raises NotFound."""
         members = self._candidates(path)
-        if (member := self._select(members, path)) is None:
+        if (member := self._select(members, path, skip)) is None:
             return None
         # A replica needs the object in its disk cache, and a revalidation rarely finds a new one.
-        is_voter = any(each.name == self._me and not each.replica for each in members)
-        wants_body = is_voter and newer_than is None
+        wants_body = self._is_voter(members) and newer_than is None
         carried = tracing.context_headers()
         request = FetchRequest(path, newer_than, carried, wants_body, wants_body and stores_body)
         return await self._request(member, request)
@@ -191,16 +195,29 @@ class FetchCoordinator:
         self._replied_at[member] = self._clock.monotonic()
         return reply
 
-    def peer_for(self, path: str) -> str | None:
+    def peer_for(self, path: str, skip: Collection[str] = ()) -> str | None:
         """The other member that fetches a path, the same one for all files of a package."""
-        return self._select(self._candidates(path), path)
+        return self._select(self._candidates(path), path, skip)
+
+    @property
+    def name(self) -> str:
+        """This member's name."""
+        return self._me
+
+    @property
+    def has_upstream_access(self) -> bool:
+        """Whether this member is expected to reach the upstream. A replica may have no route."""
+        return self._is_voter(self._members())
+
+    def _is_voter(self, members: Sequence[Member]) -> bool:
+        return any(each.name == self._me and not each.replica for each in members)
 
     def _candidates(self, path: str) -> Sequence[Member]:
         return () if SERVING_PEER.get() or not path.startswith(SHARED) else self._members()
 
-    def _select(self, members: Sequence[Member], path: str) -> str | None:
+    def _select(self, members: Sequence[Member], path: str, skip: Collection[str]) -> str | None:
         subject = path.rpartition("/")[2].partition("-")[0] if "/" in path else path
-        member = _highest_ranked(members, subject)
+        member = _highest_ranked([each for each in members if each.name not in skip], subject)
         return None if member == self._me else member
 
     def is_refresher(self) -> bool:

@@ -182,6 +182,8 @@ class FileCache:
         """Deduplicates fetches across cluster members."""
         self.on_peer_file: Callable[[ValidatedFile], None] = lambda vouched: None
         """Receives each file that another member provides."""
+        self.is_listed: Callable[[str], Awaitable[bool | None]] = _unknown
+        """Whether the signed registry lists a path; None if it cannot show that."""
         self.answers: Counter[str] = Counter()
         """Responses by state."""
 
@@ -444,13 +446,17 @@ class FileCache:
             old = self._copies.get(path)
             lost = old is not None and self._is_lost(old)
             # Another member would only return the row of the lost object again.
-            vouched = None if lost else await self._fetch_via_peer(path, kind, peer_max_age)
-            if vouched is not None:
-                await self._adopt(vouched, kind, partial(settle, vouched=vouched))
-            else:
+            vouched = None if lost else await self._fetch_via_peers(path, kind, peer_max_age)
+            if vouched is None:
                 if kind.prepare is not None:
                     await kind.prepare(path)
-                settle(await self._fetch(path, kind, at, settle, lost=lost))
+                try:
+                    settle(await self._fetch(path, kind, at, settle, lost=lost))
+                    return
+                except NotFound:
+                    if (vouched := await self._fetch_refused(path, kind)) is None:
+                        raise
+            await self._adopt(vouched, kind, partial(settle, vouched=vouched))
         except asyncio.CancelledError:
             self._fetches.pop(path, None)
             outcome.cancel()
@@ -467,19 +473,55 @@ class FileCache:
             if isinstance(error, NotFound) and old is not None and kind.removed is not None:
                 self._confirm_removal(old, kind.removed, error)
 
-    async def _fetch_via_peer(
-        self, path: str, kind: CachePolicy, max_age: timedelta | None
-    ) -> ValidatedFile | None:
-        """Fetch a file through the responsible cluster member, if any. Raises NotFound."""
-        if self.coordinator is None or max_age is None:
+    async def _fetch_refused(self, path: str, kind: CachePolicy) -> ValidatedFile | None:
+        """Fetch a listed file through another voter, after a 403 or 404 for this node."""
+        if self.coordinator is None or not await self.is_listed(path):
             return None
         if self._copies.get(path) is None:
-            vouched = await self.coordinator.fetch(path, None, stores_body=self._stores_body(kind))
-        elif self.coordinator.peer_for(path) is None:
+            with suppress(NotFound):
+                return await self._fetch_via_peer(
+                    path, kind, PEER_MAX_AGE, (self.coordinator.name,)
+                )
+        return None
+
+    async def _fetch_via_peers(
+        self, path: str, kind: CachePolicy, max_age: timedelta | None
+    ) -> ValidatedFile | None:
+        """Fetch a file through the cluster; None means fetch directly. Raises NotFound.
+
+        The upstream or a web filter may refuse only one member, so its "missing" needs a second
+        source: the signed registry, this node's own request, or the other voters.
+        """
+        coordinator = self.coordinator
+        if coordinator is None or max_age is None:
+            return None
+        skip: tuple[str, ...] = ()
+        while True:
+            try:
+                return await self._fetch_via_peer(path, kind, max_age, skip)
+            except NotFound:
+                if await self.is_listed(path) is False:
+                    raise
+                if coordinator.has_upstream_access and not self._upstream.settings.offline:
+                    return None
+                skip += (coordinator.name, coordinator.peer_for(path, skip) or "")
+                if coordinator.peer_for(path, skip) is None:
+                    raise
+
+    async def _fetch_via_peer(
+        self, path: str, kind: CachePolicy, max_age: timedelta, skip: tuple[str, ...]
+    ) -> ValidatedFile | None:
+        """Fetch a file through the responsible member outside `skip`, if any. Raises NotFound."""
+        assert self.coordinator is not None
+        if self._copies.get(path) is None:
+            vouched = await self.coordinator.fetch(
+                path, None, stores_body=self._stores_body(kind), skip=skip
+            )
+        elif self.coordinator.peer_for(path, skip) is None:
             return None
         else:
             with self._upstream.measure(kind.site, path) as responded:
-                vouched = await self.coordinator.fetch(path, self.now() - max_age)
+                vouched = await self.coordinator.fetch(path, self.now() - max_age, skip=skip)
                 if vouched is not None:
                     responded()
         if vouched is None or not self.trust.accepts(vouched.row):
@@ -804,6 +846,10 @@ class FileCache:
 def headers_path(path: str) -> str:
     """Name the response cache's counter for a file's headers, on which re-signed files do not depend."""
     return f"headers/{path}"
+
+
+async def _unknown(path: str) -> None:
+    return None
 
 
 def _must_verify(row: CachedFile, kind: CachePolicy, info: ResponseInfo) -> bool:

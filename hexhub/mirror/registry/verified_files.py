@@ -6,6 +6,7 @@ Registry files are verified by the upstream's `Trust`, and tarballs by the check
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
     from hexhub.storage.memory import SmallBlobs
 
 DOCUMENT_SIZE_MAX = 8 * 1024 * 1024
+ABSENCE_PROOF_AGE = timedelta(seconds=60)
 REFETCH_INTERVAL = timedelta(seconds=5)
 """Minimum interval between refetches of an entry or list that does not match a requested file."""
 
@@ -60,6 +62,7 @@ class VerifiedFiles(SignedFiles):
         self.removals = UpstreamRemovals(self, self.facts, detection)
         self.on_omitted = self.removals.record_omitted
         mirrored.on_peer_file = self._note_peer_file
+        mirrored.is_listed = self._is_listed
         self.package = CachePolicy(
             site="repo",
             size_max=verification.RESOURCE_SIZE_MAX,
@@ -91,6 +94,19 @@ class VerifiedFiles(SignedFiles):
             accept="application/json",
             removed=self.removals.evict_if_removed,
         )
+
+    async def _is_listed(self, path: str) -> bool | None:
+        """Whether the cached registry lists a file. Only a current `names` shows that it does not."""
+        folder, _, file = path.partition("/")
+        with suppress(HubError):
+            if folder == "packages" and (row := self.index.get("names")):
+                if file in await self.read_list(row):
+                    return True
+                return False if self.cache.age(row) < ABSENCE_PROOF_AGE else None
+            name, _, version = file.removesuffix(".tar").partition("-")
+            if folder == "tarballs" and (row := self.index.get(f"packages/{name}")):
+                return True if checksum_of(await self.read_package(row), version) else None
+        return True if path in ("names", "versions") and self.index.get(path) else None
 
     def _note_peer_file(self, vouched: ValidatedFile) -> None:
         self.facts.store.put(vouched.removals)
