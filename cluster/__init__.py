@@ -33,7 +33,7 @@ from cluster.offline import (
 from cluster.other_clusters import OtherCluster
 from cluster.plan import Plan
 from cluster.settings import NodeSettings, using_disk_reserve
-from cluster.status import Figures, Member, Status
+from cluster.status import Figures, Member, MemberReport, Status
 from cluster.store import Change, Store
 from cluster.table import Record, Schema
 from cluster.view import Transaction, View
@@ -51,6 +51,7 @@ __all__ = [
     "KeyInvalid",
     "LinkRefused",
     "Member",
+    "MemberReport",
     "NoLeader",
     "NoQuorum",
     "Node",

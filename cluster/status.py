@@ -27,6 +27,14 @@ class Member:
 
 
 @dataclass(frozen=True, slots=True)
+class MemberReport:
+    """The value that a member passed to `Node.set_member_report`, `age` seconds ago."""
+
+    content: bytes
+    age: float
+
+
+@dataclass(frozen=True, slots=True)
 class Status:
     """The state of this node; `role` is leader, follower, candidate, replica or joining."""
 

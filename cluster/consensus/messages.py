@@ -67,10 +67,14 @@ class ApplyCommandResponse(TypedDict):
 
 
 class Ping(TypedDict):
-    """Sent ten times a second to every member. `sent` is the sender's clock and is returned."""
+    """Sent ten times a second to every member. `sent` is the sender's clock and is returned.
+
+    `report` is the application's report and its age. Older programs omit and ignore it.
+    """
 
     sent: float
     applied: int
+    report: NotRequired[tuple[bytes, float]]
     position: NotRequired[Position]
 
 

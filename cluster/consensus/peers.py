@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from cluster.consensus.messages import Message
+from cluster.consensus.reports import Reports
 
 PING_SECONDS: Final = 0.1
 PING_EARLY_SECONDS: Final = 0.04
@@ -110,6 +111,7 @@ class Peers:
         self._send = send
         self._clock = clock
         self.applied: dict[str, int] = {}
+        self.reports = Reports(clock)
         self._last_contact: dict[str, float] = {}
         self._last_response: dict[str, float] = {}  # the send time of the last acknowledged ping
         # when the leader last reported its reachable peers, and their applied indexes
@@ -254,6 +256,7 @@ class Peers:
         match message["type"]:
             case "ping":
                 self._record_applied(member, message["applied"])
+                self.reports.receive(member, message)
                 self._pong(member, message["sent"])
             case "pong":
                 self._record_applied(member, message["applied"])
@@ -280,6 +283,7 @@ class Peers:
     def connected(self, member: str) -> None:
         """Ping a member that has connected. After a rollback, its applied index is lower."""
         self.applied.pop(member, None)
+        self.reports.reset(member)
         self.ping(member)
 
     def ping(self, member: str) -> None:
@@ -296,6 +300,7 @@ class Peers:
             self._leaderless_at,
         ):
             table.pop(member, None)
+        self.reports.reset(member)
         now = self._clock()
         self._lease_expiry = {
             peer: until for peer, until in self._lease_expiry.items() if until >= now
@@ -386,7 +391,9 @@ class Peers:
 
     def _ping(self, members: frozenset[str], now: float) -> None:
         for member in sorted(members):
-            self._send(member, {"type": "ping", "sent": now, "applied": self._raft.applied})
+            ping = {"type": "ping", "sent": now, "applied": self._raft.applied}
+            self.reports.attach(member, ping, now)
+            self._send(member, ping)
 
     def _pong(self, member: str, sent: float) -> None:
         raft, now = self._raft, self._clock()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Collection
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -121,9 +122,13 @@ class MaintenanceLoop:
             raft.change(change, lambda done: None)  # after a failure, it is still due
 
 
-async def yield_leadership(node: Node, network: Network) -> None:
+async def yield_leadership(
+    node: Node, network: Network, candidates: Collection[str] | None = None
+) -> None:
     """Transfer leadership to a member that is not drained; a drained one would pass it back."""
     for member in sorted(node.voters()[1:], key=lambda each: each.lag):
+        if candidates is not None and member.name not in candidates:
+            continue
         address = network.resolve(member.name)
         if not (node.leading and member.reachable and address):
             continue

@@ -8,7 +8,7 @@ import os
 import secrets
 import shutil
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Collection, Coroutine
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -47,7 +47,7 @@ from cluster.node.opening import EMPTY, open_directory, reconcile
 from cluster.node.resynchronization import Resynchronization
 from cluster.other_clusters import OtherCluster
 from cluster.settings import DiskSpaceCheck, NodeSettings
-from cluster.status import Figures, Member, Status
+from cluster.status import Figures, Member, MemberReport, Status
 from cluster.storage import log_entries
 from cluster.storage.state import State
 from cluster.store import Store
@@ -265,6 +265,23 @@ class Node:
         """The members that count toward a quorum."""
         return tuple(member for member in self.members() if not member.replica)
 
+    def set_member_report(self, content: bytes) -> None:
+        """Send up to 64 KiB to the other members, outside the log. Raises ValueError, NoLeader."""
+        self.raft.peers.reports.set(content)
+
+    def member_reports(self) -> dict[str, MemberReport]:
+        """The last report of each other member that is reachable and has set one, by name."""
+        if self._raft is None:
+            return {}
+        peers = self._raft.peers
+        found = {name_of(member): peers.reports.get(member) for member in peers.reachable()}
+        return {name: MemberReport(*report) for name, report in found.items() if report}
+
+    async def can_connect_to(self, name: str) -> bool:
+        """Whether a member accepts a new connection from this node. Raises NotJoined."""
+        membership, address = self._network.require_membership(), self._network.resolve(name)
+        return address is not None and await membership.reaches(name, address)
+
     def expired_replicas(self) -> tuple[str, ...]:
         """The names of replicas that were removed for absence and may still serve stale reads."""
         expired = () if self._raft is None else self._raft.configuration.expired
@@ -371,6 +388,10 @@ class Node:
         await asyncio.to_thread(markers.write, self.settings.directory, markers.DRAINED)
         self.drained = True
         await yield_leadership(self, self._network)
+
+    async def yield_leadership(self, candidates: Collection[str]) -> None:
+        """If this node leads, hand over to one of these voters that is available and not drained."""
+        await yield_leadership(self, self._network, candidates)
 
     async def undrain(self) -> None:
         """Allow this node to lead again. Raises OSError."""
