@@ -31,6 +31,7 @@ from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
 from hexhub.formats.network.ip_addresses import Network
+from hexhub.health.member_health import MemberHealth
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
@@ -250,6 +251,7 @@ class Hub:
 
     node: Node
     state: NodeState
+    health: MemberHealth
     settings: ClusterSettings
     store: Store
     storage: Storage

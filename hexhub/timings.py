@@ -86,6 +86,15 @@ class Timings:
     probation_s: float = 25.0
     """The time for the original of a copied hub to object: 2.5 of its ownership checks."""
 
+    # Member health
+    health_stall_s: float = 5.0
+    """A request that takes longer causes a probe of its dependency."""
+    health_probe_s: float = 8.0
+    health_damping_s: float = 10.0
+    """How long a member must fail beside a successful voter. Longer than a probe that hangs."""
+    health_claim_s: float = 1.0
+    """The time for a claim to reach the other voters, which ping each other three times in it."""
+
     # Administration
     inline_read_s: float = 2.0
     """A slower remote read becomes a job. Below the generated proxies' shortest read timeout."""

@@ -161,6 +161,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Task {{ $labels.task }} fails on {{ $labels.instance }}: run hexhub doctor"}
+      - alert: HexHubMemberBroken
+        expr: max by (namespace, hub, member, work) (hexhub_member_broken{job="hexhub"}) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations: {summary: "The {{ $labels.work }} check fails on {{ $labels.member }}: run hexhub doctor"}
       - alert: HexHubCopyOrRollback
         expr: hexhub_node_suspended{job="hexhub"} + hexhub_node_set_aside{job="hexhub"} + hexhub_raft_duplicates{job="hexhub"} + hexhub_raft_conflicts{job="hexhub"} > 0
         for: 1m

@@ -8,6 +8,8 @@ from __future__ import annotations
 from cluster import Node
 from hexhub.derived import assignment
 from hexhub.domain.operations import backups
+from hexhub.health.reports import BACKUP
+from hexhub.health.verdict import Verdict
 from hexhub.task_runner import Task
 
 INTERVAL_S = 1.0
@@ -42,10 +44,10 @@ def voters_with_settings(node: Node) -> list[str]:
     return sorted(each.name for each in node.voters() if configured.get(each.name))
 
 
-def is_assigned(node: Node) -> bool:
+def is_assigned(node: Node, verdict: Verdict) -> bool:
     """Whether this node, which has the backup settings, creates the backups that are due."""
     own = {node.settings.name: True} if node.leading else {}  # it may not be recorded yet
-    return assignment.is_assigned(node, _configured(node) | own)
+    return assignment.is_assigned(node, _configured(node) | own, verdict, BACKUP)
 
 
 def is_unassigned(node: Node, *, has_settings: bool) -> bool:

@@ -21,11 +21,15 @@ from hexhub.backup.write import Source
 from hexhub.domain.operations import backups
 from hexhub.domain.operations.backups import BackupRunning, Outcome
 from hexhub.errors import HubError, NotFound
-from hexhub.storage.fence import Destination
+from hexhub.health.member_health import MemberHealth
+from hexhub.health.reports import BACKUP
+from hexhub.health.verdict import Verdict
+from hexhub.storage.fence import FENCE, Destination
 from hexhub.storage.ownership import Status
 from hexhub.task_runner import Task, describe
 
 RETRY_S = 60.0
+ASSIGNMENT_POLL_S = 1.0
 
 
 class IncompleteBackup(HubError):
@@ -54,6 +58,9 @@ class Schedule(ABC):
     prune_failures: int = 0
     written_bytes: int = 0
     last: datetime | None = None
+    last_failure: tuple[float, type[Exception], str] | None = None
+    """The monotonic time, error type and message of this node's last backup, if that failed."""
+    health: MemberHealth | None = None
     _turn: asyncio.Lock = field(default_factory=asyncio.Lock)
     _ownership: BackupOwnership | None = None
     _resumed: asyncio.Event = field(default_factory=asyncio.Event)
@@ -107,6 +114,11 @@ class Schedule(ABC):
         async with self._open_briefly() as destination:
             return await self._check_ownership(destination, source)
 
+    async def probe_destination(self) -> None:
+        """Read one marker, and raise if that fails."""
+        async with self._open_briefly() as destination:
+            await destination.read_marker(FENCE)
+
     async def poll_original(self, source: Source) -> bool:
         """See `Rule.poll_original`."""
         async with self._open_briefly() as destination:
@@ -128,7 +140,11 @@ class Schedule(ABC):
         async def step() -> None:
             nonlocal epoch
             before, epoch = epoch, ownership.rule.fence.read_ledger().epoch
-            await check()
+            try:
+                await check()
+            except (HubError, OSError):
+                self._suspect_destination()
+                raise
             if epoch != before:  # a takeover ran on another member
                 self._resumed.set()
 
@@ -136,7 +152,7 @@ class Schedule(ABC):
             # A bucket is shared, so one member is enough to notice a copy.
             if (
                 self.incremental
-                and not assignment.is_assigned(node)
+                and not self._is_assigned(node)
                 and ownership.status.state == "owned"
             ):
                 return
@@ -176,6 +192,7 @@ class Schedule(ABC):
             except Exception as error:
                 await self._record_failure(source, error)
                 raise
+            self.last_failure = None
             structlog.get_logger().info("backup created", path=f"{self.location}/{outcome.file}")
             await _record(source, outcome)
             return outcome
@@ -207,13 +224,31 @@ class Schedule(ABC):
 
         return Task(
             "backup",
-            step,
+            lambda: self._run_until_replaced(asyncio.create_task(step()), source().node),
             self.check_interval_s,
             initial_delay_s=0,
-            is_assigned=lambda: assignment.is_assigned(source().node),
+            is_assigned=lambda: self._is_assigned(source().node),
             wake=self._resumed,
             retry_s=RETRY_S if self.incremental else None,
         )
+
+    def _is_assigned(self, node: Node) -> bool:
+        return assignment.is_assigned(node, self.health.verdict if self.health else Verdict())
+
+    async def _run_until_replaced(self, run: asyncio.Task[None], node: Node) -> None:
+        """Cancel a run on a failing destination, because it holds the lease that a substitute needs."""
+        try:
+            while not (await asyncio.wait([run], timeout=ASSIGNMENT_POLL_S))[0]:
+                if self.health and self.health.substitutes(BACKUP) and not self._is_assigned(node):
+                    return
+            run.result()
+        finally:
+            run.cancel()
+            await asyncio.gather(run, return_exceptions=True)
+
+    def _suspect_destination(self) -> None:
+        if self.health is not None:
+            self.health.suspect(BACKUP)
 
     def _is_due_after(self, entries: list[Entry], now: datetime) -> bool:
         # A backup that a wrong clock dated far in the future must not suspend the schedule.
@@ -228,6 +263,8 @@ class Schedule(ABC):
 
     async def _record_failure(self, source: Source, error: Exception) -> None:
         self.failures += 1
+        self.last_failure = source.clock.monotonic(), type(error), describe(error)
+        self._suspect_destination()
         await _record(source, Outcome(at=source.now(), error=describe(error)))
 
 

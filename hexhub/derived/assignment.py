@@ -1,7 +1,8 @@
 """Selects the voter that does cluster-wide work, because not every voter may have its settings.
 
 `configured` maps voters to whether they have them. An older release reports nothing, and does the
-work only while it leads.
+work only while it leads. A member without a health report is never avoided and never a substitute,
+so it agrees with the others about its own assignment.
 """
 
 from __future__ import annotations
@@ -10,6 +11,8 @@ from collections.abc import Mapping
 
 from cluster import Node
 from hexhub import membership
+from hexhub.health.reports import ESSENTIAL
+from hexhub.health.verdict import Verdict
 
 
 def find_assignee(node: Node, configured: Mapping[str, bool]) -> str | None:
@@ -21,9 +24,12 @@ def find_assignee(node: Node, configured: Mapping[str, bool]) -> str | None:
     return min((each.name for each in voters if configured.get(each.name)), default=None)
 
 
-def is_assigned(node: Node, configured: Mapping[str, bool]) -> bool:
+def is_assigned(node: Node, configured: Mapping[str, bool], verdict: Verdict, work: str) -> bool:
     """Whether this node does the work. It stays with the leader if no voter has the settings."""
     assignee = find_assignee(node, configured)
+    if assignee is not None:
+        substitutes = verdict.substitutes(assignee, work, *ESSENTIAL)
+        assignee = min(filter(configured.get, substitutes), default=assignee)
     if node.leading:
         return membership.is_member(node) and assignee in (None, node.settings.name)
     # With a lease, this node has every acknowledged write.

@@ -138,6 +138,9 @@ class _Relayed(Streamed):
         super().__init__(
             response.status, _end_to_end(response.headers), response.content.iter_any()
         )
+        self.headers.popall("Set-Cookie", None)  # the only header that is repeated
+        for cookie in response.headers.getall("Set-Cookie", ()):
+            self.headers.add("Set-Cookie", cookie)
         self._opened = opened
 
     async def prepare(self, request: BaseRequest) -> Any:

@@ -21,7 +21,7 @@ READ = frozenset(
 """First segments of the routes that only read packages and pages, with or without `/api`."""
 GUARDED = frozenset({"members", "audit-logs", "owners", "me", "test", "key"})
 """Segments of routes that show permissions or accounts. These never use stale permissions."""
-OVERVIEW = frozenset({"/admin", "/admin/live", "/api/admin/cluster"})
+OVERVIEW = frozenset({"/admin", "/admin/live", "/admin/cluster", "/api/admin/cluster"})
 """Routes that administrators need during a quorum loss. They show node state, not user data."""
 
 COOKIE = "hexhub-late"

@@ -47,6 +47,9 @@ class Connection:
             await self._client.connect(tls_context=context)
         except (aiosmtplib.SMTPException, OSError, ValueError) as error:
             return Failure(f"connection failed: {_format_error(error)}")
+        except asyncio.CancelledError:
+            self._client.close()  # a silent server would not respond to QUIT either
+            raise
         return None
 
     @property

@@ -23,6 +23,7 @@ import structlog
 from cluster import Change
 from hexhub.domain.core import mail_queue
 from hexhub.formats.configuration import mail_server
+from hexhub.health.member_health import Watch, unwatched
 from hexhub.mail.delivery import Connection
 from hexhub.mail.text import render_email
 from hexhub.schema import Mail
@@ -54,6 +55,7 @@ class Sender:
         self._now = now
         self._hashing_key = hashing_key
         self._wake = asyncio.Event()
+        self.watch: Watch = unwatched
         self.configure(smtp_url, sender)
         self._store.subscribe(self._on_change)
 
@@ -105,7 +107,7 @@ class Sender:
         while await self._store.transact(mail_queue.delete_old, self._now()):
             pass
 
-    async def send_due(self) -> int:
+    async def send_due(self, is_assigned: Callable[[], bool] = lambda: True) -> int:
         """Send all due messages and return how many the server accepted."""
         if self._server is None:
             return 0
@@ -113,21 +115,35 @@ class Sender:
         while True:
             with self._store.view() as view:
                 keys = mail_queue.due(view, self._now(), BATCH_MAX)
-            if not keys:
+            if not keys or not is_assigned():
                 return sent
             self._store.require_writable()
             sent += await self._send_all(keys)
 
-    async def _send_all(self, keys: list[mail_queue.MailKey]) -> int:
-        """Send a batch over one connection. A failure to connect fails every message."""
+    async def probe(self) -> str:
+        """Connect and authenticate without sending a message. Return the problem, if any."""
+        connection = self._create_connection()
+        try:
+            failure = await connection.open()
+        finally:
+            await connection.close()
+        return failure.text if failure else ""
+
+    def _create_connection(self) -> Connection:
         assert self._server is not None
         host = urlsplit(self._url).hostname or "localhost"
         # Without a public hostname, aiosmtplib falls back to the machine's name.
         name = None if host == "localhost" else mail_server.email_domain(host)
-        connection = Connection(self._server, name)
+        return Connection(self._server, name)
+
+    async def _send_all(self, keys: list[mail_queue.MailKey]) -> int:
+        """Send a batch over one connection. A failure to connect fails every message."""
+        connection = self._create_connection()
         sent = 0
         try:
-            broken = await connection.open()
+            with self.watch() as suspect:
+                if broken := await connection.open():
+                    suspect()
             for key in keys:
                 mail = await self._store.transact(mail_queue.claim, key, self._now())
                 if mail is None:

@@ -22,6 +22,7 @@ from hexhub import membership
 from hexhub.backup.ownership import is_suspended
 from hexhub.backup.schedule import Schedule
 from hexhub.derived import node_state, table_scans
+from hexhub.health import reports
 from hexhub.metrics.tables import table_metrics
 from hexhub.metrics.tasks import task_metrics
 from hexhub.schema import PUBLIC, CachedFile, Mail, Release
@@ -90,6 +91,7 @@ class NodeCollector(Collector):
             return
         yield from _raft(self.hub)
         yield from _membership(self.hub)
+        yield _broken_members(self.hub)
         yield from task_metrics(self.hub.tasks)
         yield from _disk(self.hub)
         yield from table_metrics(self.hub.node)
@@ -175,6 +177,21 @@ def _membership(hub: Hub) -> Iterator[Metric]:
         ("raft_conflicts", "Connected members with a conflicting history.", len(seen.conflicts)),
     ):
         yield _gauge(f"hexhub_{name}", description, value)
+
+
+def _broken_members(hub: Hub) -> Metric:
+    family = GaugeMetricFamily(
+        "hexhub_member_broken",
+        "1 if a member fails at work that another voter can do.",
+        labels=["member", "work"],
+    )
+    # The names of vendor repositories are private.
+    failures = hub.health.verdict.failures
+    broken = {(each.member, each.work.partition("/")[0]) for each in failures if each.is_isolated}
+    for member in hub.node.members():
+        for work in reports.KINDS:
+            family.add_metric([member.name, work], (member.name, work) in broken)
+    return family
 
 
 def _assistants(hub: Hub) -> Metric:

@@ -236,10 +236,24 @@ class Mirror:
             self.names.require_public(resource.name)
         return kinds[resource.kind]
 
+    async def _download_policy(self, path: str) -> CachePolicy:
+        """Like `cache_policy`, but also for the files that cannot be imported."""
+        if path.startswith("api/"):
+            self.names.require_public(path.removeprefix("api/packages/").partition("/")[0])
+            return self.verified.document
+        if path in resource_path.KEY_LISTS:
+            return key_lists.POLICY
+        return await self.cache_policy(path)
+
+    async def probe_access(self) -> str:
+        """Test whether the upstream serves this node. Return the problem, if any."""
+        row = self.copies.get("names")
+        return await self.upstream.probe_access(row.etag if row else None, has_names=bool(row))
+
     async def fetch_for_peer(self, request: FetchRequest) -> ValidatedFile:
         """Get a file for another member of the cluster."""
         path = request.path
-        kind = await self.cache_policy(path)
+        kind = await self._download_policy(path)
         if kind is self.verified.tarball:
             await self._tarballs.require_listed(path)
         found = await self.mirrored.fetch_for_peer(
@@ -253,13 +267,7 @@ class Mirror:
         path = self.copies.path_of(key)
         if path is None:
             raise NotFound
-        if path.startswith("api/"):
-            self.names.require_public(path.removeprefix("api/packages/").partition("/")[0])
-            kind = self.verified.document
-        elif path in resource_path.KEY_LISTS:  # not in `cache_policy`, or it could be imported
-            kind = key_lists.POLICY
-        else:
-            kind = await self.cache_policy(path)
+        kind = await self._download_policy(path)
         await self.mirrored.repair(path, kind, path.removeprefix("api/"))
         await self.copies.flush()
 

@@ -31,6 +31,8 @@ from hexhub.domain.operations import secret_rotation
 from hexhub.errors import CannotStart, Invalid, NotFound
 from hexhub.formats.crypto import sealed
 from hexhub.formats.crypto.access_token import TokenKey
+from hexhub.health.member_health import MemberHealth
+from hexhub.health.reports import EMAIL
 from hexhub.http import forwarding, stale_permissions
 from hexhub.http.dispatch import Dispatcher, Log
 from hexhub.http.request_log import RequestLog
@@ -216,8 +218,10 @@ async def open_hub(
         stack.push_async_callback(pictures.close)
         active_rules = ActiveRules(store, now)
         sealing_key = sealed.derive_key(root, "second factors")
+        health = MemberHealth(node, clock)
         services = MirrorServices(
             node=node,
+            health=health,
             storage=files.storage,
             small_blobs=files.small_blobs,
             spool=files.spool,
@@ -241,6 +245,7 @@ async def open_hub(
         hub = Hub(
             node=node,
             state=state,
+            health=health,
             settings=ClusterSettings(
                 node, LocalSettings(config, node.member_name, hashing_key), clock
             ),
@@ -321,9 +326,11 @@ async def open_hub(
             reopen=node.reopen_requested,
             clock=clock,
         )
+        hub.sender.watch = partial(health.watch, EMAIL)
         follow_cluster(config, hub)
         state.fences.append(ownership.rule.fence)
         if hub.backups is not None:
+            hub.backups.health = health
             state.fences.append(hub.backups.ownership(hub.backup_source()).rule.fence)
         if linked:
             await hub.settings.exchange_at_startup()

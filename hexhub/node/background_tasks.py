@@ -19,6 +19,7 @@ from hexhub.node import (
     startup_message,
     storage_tasks,
 )
+from hexhub.node.health_monitor import HealthMonitor
 from hexhub.node.state_watcher import StateWatcher
 from hexhub.sites.shared.configuration import hub_config
 from hexhub.sites.shared.membership import cluster_join_audit
@@ -35,7 +36,6 @@ from hexhub.tasks import (
     pending_revocations,
     retention,
     sso_group_roles,
-    sso_rechecks,
     table_integrity,
 )
 from hexhub.tasks.advisory_feed import AdvisoryFeed
@@ -78,10 +78,9 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield expiring_keys.task(store, now)
     yield retention.task(hub.jobs.operations, now)
     yield hub.jobs.operations.task(hub.node)
-    yield outbound_tasks.assign_email(hub, hub.sender.task())
+    yield outbound_tasks.email_task(hub)
     yield hub.sender.cleanup_task()
-    rechecks = sso_rechecks.task(store, hub.auth.sso, hub.keys.root, now)
-    yield outbound_tasks.assign_rechecks(hub, rechecks)
+    yield outbound_tasks.rechecks_task(hub)
     yield sso_group_roles.task(store, hub.auth.sso, now)
     yield hub.auth.sso.failures.task(hub.node)
     yield from ProjectChecks(
@@ -101,6 +100,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         yield outbound_tasks.assign_advisories(hub, feed.task())
     if hub.node.clustered:
         streams, members = hub.node.streams, hub.node.members
+        yield HealthMonitor(hub).task()
         yield LimitExchange(streams, config.node_name, members, hub.limits).task()
         yield assignment.task(hub.node, has_settings=hub.backups is not None)
     if hub.backups is not None:

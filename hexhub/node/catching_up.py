@@ -9,6 +9,7 @@ from contextlib import suppress
 from cluster import ClusterError, Node
 from hexhub import membership
 from hexhub.domain.core import settings
+from hexhub.health import reports
 
 RETRY_S = 0.2
 LEADERLESS_RETRIES = 25
@@ -31,6 +32,9 @@ async def catch_up(node: Node, wait: Callable[[Node], Awaitable[None]]) -> None:
         await node.wait_until_caught_up()
     except ClusterError:
         if _can_catch_up(node):
+            behind = reports.Result().after("catching up after a start", 0, 0)
+            report = reports.Report(results={reports.REPLICATION: behind})
+            node.set_member_report(reports.encode(report, 0))
             await wait(node)
             with suppress(ClusterError):
                 await node.wait_until_caught_up()

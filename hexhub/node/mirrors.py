@@ -19,6 +19,8 @@ from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.change_counters import UPSTREAM_LISTS
 from hexhub.derived.invalidation import TopicCounters
 from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
+from hexhub.health.member_health import MemberHealth
+from hexhub.health.reports import upstream_work
 from hexhub.mirror.cache.fetch_coordinator import FetchCoordinator
 from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
 from hexhub.mirror.mirror import Mirror
@@ -42,6 +44,7 @@ class MirrorServices:
     """The services that all mirrors of a node share."""
 
     node: Node
+    health: MemberHealth
     storage: Storage
     small_blobs: SmallBlobs
     spool: Spool
@@ -69,6 +72,7 @@ class MirrorServices:
         )
         mirror.copies.on_change = self.topics.file_changed
         if node.clustered:
+            mirror.upstream.watch = partial(self.health.watch, upstream_work(settings.name))
             mirror.mirrored.coordinator = FetchCoordinator(
                 node.streams,
                 node.settings.name,
@@ -76,6 +80,7 @@ class MirrorServices:
                 mirror.fetch_for_peer,
                 self.clock,
                 settings.name,
+                self.health,
             )
         return mirror
 

@@ -4,25 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 
 from hexhub.derived import assignment
 from hexhub.domain.operations import copied_hubs
 from hexhub.domain.operations.member_settings import Published, derive_effective
 from hexhub.formats.configuration.strictness import REQUIRED_GROUP
+from hexhub.health.reports import EMAIL, SSO, UPSTREAM
 from hexhub.hub import Hub
 from hexhub.schema import LocalValue
 from hexhub.task_runner import Task
+from hexhub.tasks import sso_rechecks
 
 Values = Mapping[str, LocalValue]
 
 
-def assign_email(hub: Hub, task: Task) -> Task:
+def email_task(hub: Hub) -> Task:
     """Send email from a voter that has a mail server. A stale hub only queues it."""
 
     def is_assigned() -> bool:
-        return _may_notify(hub) and _is_assigned(hub, lambda values: bool(values["SMTP_URL"].text))
+        return _may_notify(hub) and _is_assigned(
+            hub, EMAIL, lambda values: bool(values["SMTP_URL"].text)
+        )
 
-    return replace(task, is_assigned=is_assigned)
+    return replace(
+        hub.sender.task(), step=partial(hub.sender.send_due, is_assigned), is_assigned=is_assigned
+    )
 
 
 def assign_webhooks(hub: Hub, task: Task) -> Task:
@@ -36,15 +43,18 @@ def assign_advisories(hub: Hub, task: Task) -> Task:
     def is_configured(values: Values) -> bool:
         return bool(values["HEXHUB_ADVISORIES_URL"].text) and values["OFFLINE"].text == "false"
 
-    return replace(task, is_assigned=lambda: _is_assigned(hub, is_configured))
+    # A voter that cannot reach the upstream is unlikely to reach the feed.
+    return replace(task, is_assigned=lambda: _is_assigned(hub, UPSTREAM, is_configured))
 
 
-def assign_rechecks(hub: Hub, task: Task) -> Task:
+def rechecks_task(hub: Hub) -> Task:
     """Re-check users on a voter that has the SSO settings. A stale hub postpones that."""
 
     def is_assigned() -> bool:
         configured = _recheck_candidates(hub.settings.published())
-        return not hub.state.is_checking_staleness and assignment.is_assigned(hub.node, configured)
+        return not hub.state.is_checking_staleness and assignment.is_assigned(
+            hub.node, configured, hub.health.verdict, SSO
+        )
 
     async def step() -> None:
         is_stale = hub.state.started_stale
@@ -54,9 +64,20 @@ def assign_rechecks(hub: Hub, task: Task) -> Task:
             await hub.store.transact(
                 copied_hubs.record_stale_start, hub.now() if is_stale else None
             )
-        await task.step()
+        provider = hub.auth.sso
+        if provider.settings is None:
+            return
+        async with hub.health.claim(SSO, is_assigned) as is_exclusive:
+            if is_exclusive:
+                await hub.store.barrier()  # for the tokens that the previous assignee stored
+                watch = partial(hub.health.watch, SSO)
+                await sso_rechecks.run_once(
+                    hub.store, provider, hub.keys.root, hub.now(), is_assigned, watch
+                )
 
-    return replace(task, step=step, is_assigned=is_assigned)
+    return Task(
+        "sso_rechecks", step, sso_rechecks.EVERY_S, leader_only=True, is_assigned=is_assigned
+    )
 
 
 def _recheck_candidates(published: Published) -> dict[str, bool]:
@@ -83,8 +104,11 @@ def _may_notify(hub: Hub) -> bool:
     return not (hub.state.is_checking_staleness or hub.state.started_stale)
 
 
-def _is_assigned(hub: Hub, is_configured: Callable[[Values], bool]) -> bool:
+def _is_assigned(hub: Hub, work: str, is_configured: Callable[[Values], bool]) -> bool:
     voters = hub.settings.published().voter_rows
     return assignment.is_assigned(
-        hub.node, {row.member: is_configured(row.values) for row in voters}
+        hub.node,
+        {row.member: is_configured(row.values) for row in voters},
+        hub.health.verdict,
+        work,
     )

@@ -39,6 +39,7 @@ from hexhub.metrics.page import Metrics
 from hexhub.node import background_tasks
 from hexhub.node.app import cancel_and_wait, open_hub, public_site
 from hexhub.node.catching_up import has_tables, wait_until_formed
+from hexhub.node.health_monitor import HealthMonitor
 from hexhub.node.not_ready import MISSED_WRITES, NotReadyHandler
 from hexhub.node.peer_discovery import advertised_address, with_free_cluster_port
 from hexhub.node.reloading import SettingsReloader
@@ -192,6 +193,7 @@ async def _serve_hub(frontend: Frontend, stop: asyncio.Event) -> None:
         routes = operator_site.router()
         operator = HttpServer(Dispatcher(hub, routes, frontend.metrics, log, trusted=True))
         readers = create_readers(frontend, hub, public)
+        await HealthMonitor(hub).check_at_startup()
         await stack.enter_async_context(_listening(frontend, public, operator, readers))
         print_banner(config, hub)
         log.info("listening", node=config.node_name, url=config.url, version=__version__)

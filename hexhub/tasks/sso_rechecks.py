@@ -27,10 +27,11 @@ from hexhub.domain.sso import (
 )
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.formats.crypto import sealed
+from hexhub.health.member_health import Watch, unwatched
 from hexhub.oidc.openid import BadToken, IssuerUnavailable
 from hexhub.oidc.sso import InvalidGrant, Provider, ProviderSettings, RequestRejected, SignInError
 from hexhub.schema import Identity
-from hexhub.task_runner import Batch, Task
+from hexhub.task_runner import Batch
 from hexhub.tasks import sso_group_roles
 
 if TYPE_CHECKING:
@@ -62,7 +63,14 @@ def _cause(error: Exception) -> str:
     return error.cause if isinstance(error, SignInError) else str(error)
 
 
-async def check_due_users(store: Store, provider: Provider, root: bytes, now: datetime) -> None:
+async def check_due_users(
+    store: Store,
+    provider: Provider,
+    root: bytes,
+    now: datetime,
+    is_assigned: Callable[[], bool] = lambda: True,
+    watch: Watch = unwatched,
+) -> None:
     """Re-check the users who are due, longest waiting first. An error affects only its user."""
     settings = provider.settings
     if settings is None or not settings.recheck:
@@ -87,8 +95,10 @@ async def check_due_users(store: Store, provider: Provider, root: bytes, now: da
             with store.view() as view:
                 if failures >= CONSECUTIVE_FAILURES_MAX or not encryption.is_current(view, root):
                     return
+            if not is_assigned():
+                return
             store.require_writable()  # or the token would be spent, and its successor lost
-            with batch.item(row.username):
+            with batch.item(row.username), watch() as suspect:
                 try:
                     await _check_user(store, provider, settings, row, token, root, now)
                     failures, last_success = 0, now
@@ -98,6 +108,7 @@ async def check_due_users(store: Store, provider: Provider, root: bytes, now: da
                         rechecks.reject_token, row, settings.name, settings.grace, now
                     )
                 except (IssuerUnavailable, SignInError, BadToken) as error:
+                    suspect()
                     failures += not isinstance(error, RequestRejected)
                     provider.failures.record(
                         _cause(error), now, row.username, event="SSO re-check failed"
@@ -181,7 +192,9 @@ async def exclude_removed_members(
         await store.transact(exclude_member, username)
 
 
-async def suspend_overdue(store: Store, provider: Provider, now: datetime) -> None:
+async def suspend_overdue(
+    store: Store, provider: Provider, now: datetime, watch: Watch = unwatched
+) -> None:
     """Suspend users whose grace period has expired, unless an outage keeps them from signing in."""
     settings = provider.settings
     if settings is None or not settings.recheck:
@@ -192,12 +205,14 @@ async def suspend_overdue(store: Store, provider: Provider, now: datetime) -> No
         if rechecks.is_overdue(row, settings.grace, now):
             overdue.append(row)
     if overdue and not responding:
-        try:
-            await provider.check()
-        except (IssuerUnavailable, SignInError) as error:
-            event = "SSO provider is unavailable; suspensions are postponed"
-            provider.failures.record(_cause(error), now, event=event)
-            return
+        with watch() as suspect:
+            try:
+                await provider.check()
+            except (IssuerUnavailable, SignInError) as error:
+                suspect()
+                event = "SSO provider is unavailable; suspensions are postponed"
+                provider.failures.record(_cause(error), now, event=event)
+                return
     with Batch() as batch:
         for row in overdue:
             with batch.item(row.username):
@@ -207,19 +222,19 @@ async def suspend_overdue(store: Store, provider: Provider, now: datetime) -> No
                 )
 
 
-async def run_once(store: Store, provider: Provider, root: bytes, now: datetime) -> None:
+async def run_once(
+    store: Store,
+    provider: Provider,
+    root: bytes,
+    now: datetime,
+    is_assigned: Callable[[], bool] = lambda: True,
+    watch: Watch = unwatched,
+) -> None:
     """Recheck due users and suspend overdue ones. One voter only: tokens are single-use."""
     with store.view() as view:
         if not encryption.is_current(view, root):
             return  # Until the restart, no token can be stored and no user can sign in again.
     with Batch() as batch:
         with batch.item("re-checks"):
-            await check_due_users(store, provider, root, now)
-        await suspend_overdue(store, provider, now)
-
-
-def task(store: Store, provider: Provider, root: bytes, now: Callable[[], datetime]) -> Task:
-    """Return the task that rechecks users with the SSO provider every minute."""
-    return Task(
-        "sso_rechecks", lambda: run_once(store, provider, root, now()), EVERY_S, leader_only=True
-    )
+            await check_due_users(store, provider, root, now, is_assigned, watch)
+        await suspend_overdue(store, provider, now, watch)

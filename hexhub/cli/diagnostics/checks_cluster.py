@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -11,6 +12,10 @@ from hexhub.cli.diagnostics.checks_settings import settings_findings
 from hexhub.cli.diagnostics.checks_upgrade import check_schema
 from hexhub.cli.diagnostics.cluster_state import inactivity, read_state
 from hexhub.cli.framework.node import Failed, Options
+from hexhub.formats.text.control_characters import for_terminal
+
+PROBES_S = 15.0
+POLL_S = 0.5
 
 
 def check_membership(options: Options) -> Iterator[Finding]:
@@ -36,6 +41,30 @@ def check_membership(options: Options) -> Iterator[Finding]:
         [each for each in state["members"] if each["version"] or not each.get("replica")]
     )
     yield check_schema(state)
+    if "problems" in state and len(state["members"]) > 1:  # a release before 0.7.0 has none
+        yield from _check_dependencies(options)
+
+
+def _check_dependencies(options: Options) -> Iterator[Finding]:
+    """Have every member run its probes, because an idle one has not noticed its failures."""
+    state, deadline = read_state(options, probe=True), time.monotonic() + PROBES_S
+    while state.get("unchecked_members") and time.monotonic() < deadline:
+        time.sleep(POLL_S)
+        state = read_state(options)
+    yield from problem_findings(state)
+    for name in state.get("unchecked_members", ()):
+        fix = f"run `hexhub doctor` on {name}"
+        yield Finding(f"member {name}", "note", "its dependencies were not checked in time", fix)
+
+
+def problem_findings(state: dict[str, Any]) -> Iterator[Finding]:
+    """Yield each member's failures. One that no voter is spared is an outage of the dependency."""
+    for each in state.get("problems", ()):
+        message = for_terminal(f"{each['work']} check fails on {each['member']}: {each['problem']}")
+        if each["avoided"]:
+            message += " (other voters do this work)"
+        level = "bad" if each["isolated"] else "note"
+        yield Finding(f"member {each['member']}", level, message, each["fix"])
 
 
 def _replica(state: dict[str, Any]) -> Finding:

@@ -14,10 +14,10 @@ from hexhub.cli.framework.node import Failed, Options
 REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub"
 
 
-def read_state(options: Options, *, objects: bool = False) -> dict[str, Any]:
+def read_state(options: Options, *, objects: bool = False, probe: bool = False) -> dict[str, Any]:
     """Return the cluster state. The status is ignored, because it is 503 without a quorum."""
-    query = {"objects": "true"} if objects else None
-    with options.open("GET", "/cluster", query=query, check=False) as response:
+    query = {name: "true" for name, is_set in (("objects", objects), ("probe", probe)) if is_set}
+    with options.open("GET", "/cluster", query=query or None, check=False) as response:
         value = response.json()
     if not isinstance(value, dict) or "members" not in value:
         if options.is_remote and response.status >= 400:

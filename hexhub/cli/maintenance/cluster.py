@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.diagnostics.checks_cluster import problem_findings
 from hexhub.cli.diagnostics.checks_identity import identity_findings
 from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
 from hexhub.cli.diagnostics.checks_upgrade import check_schema
@@ -102,7 +103,8 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
         summary += with_hub(
             "this node is drained: `hexhub cluster undrain` returns it to service\n"
         )
-    summary += "".join(f"{each.message}; {each.fix}\n" for each in identity_findings(value))
+    for each in (*identity_findings(value), *problem_findings(value)):
+        summary += f"{each.message}; {each.fix}\n"
     if value.get("waits_for") and not value.get("rejoin_refusal"):
         summary += f"waiting for {value['waits_for']}\n"
     for address, why in value.get("refused", {}).items():

@@ -2,6 +2,7 @@
 
 Rendezvous hashing over the reachable voters selects that member, so no consensus is needed. This
 is only an optimization: if the member does not respond, the others fetch the file themselves.
+A member that is avoided for the upstream is not selected, and delegates all its own fetches.
 
 A reply includes a small file's content, which the requester checks against the row's checksum and
 stores. Rows are replicated, and the remaining members copy the content.
@@ -25,6 +26,8 @@ import structlog
 from cluster import ClusterError, Member
 from hexhub.clock import Clock
 from hexhub.errors import HubError, NotFound
+from hexhub.health.member_health import MemberHealth
+from hexhub.health.reports import ESSENTIAL, connection_work, upstream_work
 from hexhub.mirror.cache import peer_channel
 from hexhub.mirror.cache.local_records import ReceivedHeaders
 from hexhub.mirror.cache.peer_channel import Channel
@@ -96,7 +99,10 @@ class FetchCoordinator:
         get: Get,
         clock: Clock,
         upstream: str = PUBLIC,
+        health: MemberHealth | None = None,
     ) -> None:
+        self._health = health
+        self._work = upstream_work(upstream)
         self._streams = streams
         self._me = me
         self._members = members
@@ -144,6 +150,8 @@ class FetchCoordinator:
             async with asyncio.timeout(self._clock.timings.peer_fetch_s):
                 answer = _answer.decode(await self._send(member, _encode(request)))
         except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
+            if self._health is not None:
+                self._health.suspect(connection_work(member))
             return None
         if answer.missing:
             raise NotFound
@@ -207,24 +215,49 @@ class FetchCoordinator:
     @property
     def has_upstream_access(self) -> bool:
         """Whether this member is expected to reach the upstream. A replica may have no route."""
-        return self._is_voter(self._members())
+        return self._is_voter(self._members()) and not self.substitutes
+
+    @property
+    def substitutes(self) -> frozenset[str]:
+        """The voters that fetch every file for this member, while it is avoided."""
+        return self._health.substitutes(self._work) if self._health else frozenset()
+
+    def suspect_upstream(self) -> None:
+        """Report that the upstream refused this member a file that its registry lists."""
+        if self._health is not None:
+            self._health.suspect(self._work)
+
+    def _usable(self, members: Sequence[Member]) -> Sequence[Member]:
+        health = self._health
+        if health is None or not health.verdict.failures:
+            return members
+        avoided, substitutes = health.verdict.avoided(self._work, *ESSENTIAL), self.substitutes
+        return [
+            each
+            for each in members
+            if (each.name in substitutes if substitutes else each.name not in avoided)
+            and not health.is_failing(connection_work(each.name))
+        ]
 
     def _is_voter(self, members: Sequence[Member]) -> bool:
         return any(each.name == self._me and not each.replica for each in members)
 
     def _candidates(self, path: str) -> Sequence[Member]:
-        return () if SERVING_PEER.get() or not path.startswith(SHARED) else self._members()
+        is_shared = path.startswith(SHARED) or self.substitutes
+        return self._members() if is_shared and not SERVING_PEER.get() else ()
 
     def _select(self, members: Sequence[Member], path: str, skip: Collection[str]) -> str | None:
         subject = path.rpartition("/")[2].partition("-")[0] if "/" in path else path
-        member = _highest_ranked([each for each in members if each.name not in skip], subject)
+        member = _highest_ranked(
+            [each for each in self._usable(members) if each.name not in skip], subject
+        )
         return None if member == self._me else member
 
     def is_refresher(self) -> bool:
         """Whether this member refreshes changed packages. Older programs have no such task."""
         members = self._members()
         schema = next((each.schema for each in members if each.name == self._me), 0)
-        capable = [each for each in members if each.schema >= schema]
+        capable = [each for each in self._usable(members) if each.schema >= schema]
         return _highest_ranked(capable, "versions") == self._me
 
     async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
@@ -263,7 +296,8 @@ class FetchCoordinator:
         try:
             found = await self._get(ask)
         except NotFound:
-            return FetchReply(missing=True)
+            # Members before 0.7.0 accept `missing` without a second source.
+            return FetchReply(missing=not (self._health and self._health.is_failing(self._work)))
         except (HubError, ClusterError, TimeoutError):
             return FetchReply()
         return FetchReply(found if ask.wants_body else msgspec.structs.replace(found, body=None))

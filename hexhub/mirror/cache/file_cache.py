@@ -228,7 +228,7 @@ class FileCache:
         self, path: str, kind: CachePolicy, newer_than: datetime | None = None
     ) -> CacheResult:
         """Like a patient `get`, for the hub's own purposes: it counts as no response and no use."""
-        return await self.find(path, kind, path, newer_than, patient=True)
+        return await self.find(path, kind, _upstream_path(path), newer_than, patient=True)
 
     async def refresh(
         self,
@@ -245,7 +245,7 @@ class FileCache:
         age = self.now() - self.checked_at(row)
         if timedelta() <= age < max_age:
             return CacheResult(row, "hit", age)
-        return await self.revalidate(row, kind, path, wait_s, max_age)
+        return await self.revalidate(row, kind, _upstream_path(path), wait_s, max_age)
 
     async def read(
         self,
@@ -330,7 +330,12 @@ class FileCache:
 
     async def _fetch_on_miss(self, path: str, kind: CachePolicy, at: str) -> CachedFile:
         until = self._absent.get(path)
-        if until is not None and self.now() < until:
+        # The 404 may be this node's refusal, from before it began to delegate its fetches.
+        if (
+            until is not None
+            and self.now() < until
+            and not (self.coordinator and self.coordinator.substitutes)
+        ):
             raise NotFound
         failed = self._has_failed(path)
         if failed is not None:
@@ -477,6 +482,7 @@ class FileCache:
         """Fetch a listed file through another voter, after a 403 or 404 for this node."""
         if self.coordinator is None or not await self.is_listed(path):
             return None
+        self.coordinator.suspect_upstream()
         if self._copies.get(path) is None:
             with suppress(NotFound):
                 return await self._fetch_via_peer(
@@ -846,6 +852,10 @@ class FileCache:
 def headers_path(path: str) -> str:
     """Name the response cache's counter for a file's headers, on which re-signed files do not depend."""
     return f"headers/{path}"
+
+
+def _upstream_path(path: str) -> str:
+    return path.removeprefix("api/")
 
 
 async def _unknown(path: str) -> None:

@@ -51,8 +51,12 @@ class Circuit:
     @property
     def needs_probe(self) -> bool:
         """Whether to test for recovery. A pause that the upstream requested is respected."""
-        paused = self._retry_after is not None and self._now() < self._retry_after
-        return self._until is not None and not paused
+        return self._until is not None and not self.is_paused
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether the upstream's Retry-After is still in effect."""
+        return self._retry_after is not None and self._now() < self._retry_after
 
     @property
     def is_at_threshold(self) -> bool:

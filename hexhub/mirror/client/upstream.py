@@ -29,6 +29,7 @@ from hexhub.errors import (
 )
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.formats.repository.resource_path import KEY_LISTS
+from hexhub.health.member_health import Watch, unwatched
 from hexhub.mirror.client import response_info, retries
 from hexhub.mirror.client.connection_slots import ConnectionSlots
 from hexhub.mirror.client.latency import Latency
@@ -178,6 +179,7 @@ class Upstream:
         self.valid_entries = 0
         """Those of them that are a package's registry entry."""
         self.has_sent_hub_header = False
+        self.watch: Watch = unwatched
         self.spool = spool
         self._slots = ConnectionSlots(settings.connections)
         self._client = http_client.Client(
@@ -295,6 +297,22 @@ class Upstream:
             pass  # the upstream responded
         return None
 
+    async def probe_access(self, etag: str | None, *, has_names: bool) -> str:
+        """Request `names`, which needs the key, without downloading it. Return the problem, if any.
+
+        Without `has_names`, the upstream may have no lists, so a refusal proves nothing.
+        """
+        if self.circuit.is_paused or self.list_circuit.is_paused:
+            return "the upstream has requested a pause (Retry-After)"
+        url = URL(f"{self.settings.urls['repo']}/names", encoded=True)
+        headers = self.settings.credentials("repo") | ({"If-None-Match": etag} if etag else {})
+        async with self._client.open("GET", url, headers=headers, redirects=REDIRECTS_MAX) as reply:
+            status = reply.status
+        is_listless = status in GONE if self.name == PUBLIC else status < 500
+        if status in (200, 304) or (is_listless and not has_names):
+            return ""
+        return f"the upstream returned status {status} for its package list"
+
     async def probe_public_key(self) -> Fetched:
         """Request the repository's public key once, with the timeout of a probe.
 
@@ -332,9 +350,16 @@ class Upstream:
         """
 
         async def request() -> Fetched | ResponseInfo:
-            with tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}):
+            with (
+                tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}),
+                self.watch() as suspect,
+            ):
                 traced = headers | tracing.external_context_headers()
-                return await self._request(site, path, stack, size_max, traced)
+                try:
+                    return await self._request(site, path, stack, size_max, traced)
+                except (Retryable, BadUpstreamResponse):
+                    suspect()
+                    raise
 
         try:
             result = await self._circuit(site, path).send(path, request)

@@ -18,6 +18,7 @@ from hexhub.sites.shared.membership import (
     cluster_members,
     cluster_requests,
     cluster_safety,
+    member_problems,
 )
 from hexhub.sites.shared.operations import task_status
 
@@ -44,13 +45,21 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
     oldest_release: str}, first_release: str, drained: bool, schema: int,
     waits_for=waiting_for: str, refused: {'*': str}, suspended: str, duplicates: {'*': str},
     conflicts: [str], rejoin_refusal: str, set_aside: {'*': str}, started_stale: bool,
-    inherited_settings: {'*': {value: str, voters: [str]}}, empty_start: {'*': str}}""",
+    inherited_settings: {'*': {value: str, voters: [str]}}, empty_start: {'*': str},
+    problems: [{member: str, work: str, problem: str, isolated: bool, avoided: bool, fix: str}],
+    unchecked_members: [str], tolerated_failures: int}""",
         {"setting_differences": [DIFFERENCE]},
     )
 )
-async def show(call: Call, *, objects: Query[bool]) -> StreamResponse:
-    """The members as this node sees them. `objects` also queries their `missing_objects`."""
+async def show(call: Call, *, objects: Query[bool], probe: Query[bool]) -> StreamResponse:
+    """The members as this node sees them. `objects` also queries their `missing_objects`.
+
+    With `probe`, every member starts to test its dependencies. `problems` has the results when
+    `unchecked_members` is empty.
+    """
     hub = call.hub
+    if probe:
+        hub.health.request_check()
     backlogs = await hub.backlogs.of_members() if objects else None
     value = cluster_members.state(
         hub.node, hub.state.current, hub.storage.behind, insider=True, backlogs=backlogs
@@ -59,6 +68,9 @@ async def show(call: Call, *, objects: Query[bool]) -> StreamResponse:
     with hub.store.view() as view:
         value["migration"] = cluster_version.describe_migration(view.schema_number, members)
         value["first_release"] = (settings.get(view, settings.FIRST_RELEASE) or b"").decode()
+    value["problems"] = member_problems.describe(hub)
+    value["unchecked_members"] = sorted(hub.health.verdict.unchecked)
+    value["tolerated_failures"] = member_problems.count_tolerated_failures(hub)
     has_settings = hub.backups is not None
     value["backup_voters"] = assignment.voters_with_settings(hub.node)
     value["backups_unassigned"] = assignment.is_unassigned(hub.node, has_settings=has_settings)

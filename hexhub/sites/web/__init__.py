@@ -39,6 +39,7 @@ from hexhub.sites.web.sign_in import (
     signup,
     sso,
     sso_accounts,
+    sso_forwarding,
     sso_logout,
 )
 from hexhub.sites.web.user import (
@@ -68,7 +69,6 @@ PAGES = (
     sitemap,
     llms_txt,
     login,
-    sso,
     sso_accounts,
     sso_logout,
     signup,
@@ -99,6 +99,7 @@ def routes() -> Iterator[Route]:
     """Yield the web routes. Paths shared with the registry or API match only for browsers."""
     for each in (package_list, package, profiles, organization):
         yield from each.contested.under("", when=pages.wants_page)
+    yield from sso_forwarding.wrap(sso.routes.under(""))
     for page in PAGES:
         yield from page.routes.under("")
     yield from admin.routes()

@@ -8,6 +8,7 @@ from contextlib import closing
 from cluster import NoLeader
 from hexhub import membership
 from hexhub.errors import Unavailable
+from hexhub.health.reports import STORAGE, WRITE
 from hexhub.hub import Hub
 from hexhub.sites.shared.membership import storage_sharing
 from hexhub.sites.shared.membership.cluster_objects import (
@@ -23,7 +24,7 @@ POLL_S = 0.05
 
 
 async def check(hub: Hub, wait_s: float) -> dict[str, object]:
-    """Report whether every voter responds, and has all earlier writes and their objects.
+    """Report whether every voter responds, can write, and has all earlier writes and their objects.
 
     The members' own counts may be outdated, so this compares their disks with a new scan. Later
     writes are ignored; otherwise a busy hub would never pass.
@@ -57,6 +58,9 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
     for each in unverified:
         if each.name in names:
             raise Unavailable(f"the storage of {each.name} is not verified: {each.detail}")
+    for failure in hub.health.verdict.failures:
+        if failure.member in names and failure.work in (WRITE, STORAGE):
+            raise Unavailable(f"{failure.member} cannot write: {failure.problem}")
     peers = layers_of(hub.storage).peers
     if peers is None:
         return []

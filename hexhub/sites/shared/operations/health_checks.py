@@ -40,6 +40,7 @@ async def read(call: Call) -> Result:
             reason = reason or "stale"
     elif cluster_members.is_stale_replica(call.hub):
         reason = reason or "stale"
+    reason = reason or call.hub.health.verdict.unready_reason(call.hub.health.name)
     disk = storage_sharing.replicated_disk(call.hub)
     # Kubernetes continues a rollout when this check passes.
     if not reason and disk is not None and await disk.reachability.delays_reads():
@@ -77,7 +78,7 @@ async def _not_ready_reason(hub: Hub) -> str | None:
     disk = storage_sharing.replicated_disk(hub)
     if disk is not None and await disk.reachability.delays_writes():
         return NOT_REACHED
-    return None
+    return hub.health.verdict.unready_reason(hub.health.name)
 
 
 def _bucket_diagnosis(hub: Hub) -> dict[str, str]:

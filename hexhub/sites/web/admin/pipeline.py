@@ -87,7 +87,7 @@ HELP_TOPICS = {
     "/admin/sources": "allowed-sources",
     "/admin/kept": "mirror#disk-space",
     "/admin/rules": "package-rules",
-    "/admin/cluster": "operations/member-settings",
+    "/admin/cluster": "operations/cluster#status-and-health",
     "/admin/storage": "operations/storage",
     "/admin/backups": "operations/backup",
     "/admin/notice": "email#announcements",

@@ -1,0 +1,1 @@
+"""What each member can do now, and which members to avoid for which work."""

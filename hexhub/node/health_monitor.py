@@ -1,0 +1,121 @@
+"""The task that runs the due probes, renews the verdict, and makes a broken leader yield."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager
+from functools import partial
+from typing import Any
+
+import structlog
+
+from hexhub.health.reports import ESSENTIAL, NEVER, STORAGE
+from hexhub.hub import Hub
+from hexhub.node import health_probes
+from hexhub.node.health_probes import Probe
+from hexhub.sites.shared.membership import cluster_members
+from hexhub.task_runner import Task, describe
+
+INTERVAL_S = 1.0
+SUSPICION_PAUSE_S = 5.0
+"""Clients can cause suspicions, so they lead to at most one probe in this time."""
+
+
+class HealthMonitor:
+    def __init__(self, hub: Hub) -> None:
+        self._hub = hub
+        self._health = hub.health
+        self._running: dict[str, asyncio.Task[None]] = {}
+        self._avoided: set[tuple[str, str]] = set()
+
+    def task(self) -> Task:
+        """Return the task. Probes run beside it, so one that hangs delays nothing."""
+        return Task(
+            "member_health",
+            self._step,
+            INTERVAL_S,
+            initial_delay_s=0,
+            while_inactive=True,
+            wake=self._health.changed,
+            resources=self._canceling,
+        )
+
+    async def check_at_startup(self) -> None:
+        """Test the storage before the first health check, which could let a rollout continue."""
+        if probes := self._observe():
+            await self._probe(STORAGE, probes[STORAGE])
+            self._health.update()
+
+    def _observe(self) -> dict[str, Probe]:
+        """Record the local state, and return the probes. A single node has no one to compare with."""
+        hub, health = self._hub, self._health
+        if hub.node.raft.alone:
+            health.track(())
+            return {}
+        samples, probes = health_probes.sample(hub.node), health_probes.configured(hub)
+        health.track((*samples, *probes))
+        for work, problem in samples.items():
+            health.record(work, problem, hub.clock.monotonic())
+        health.is_serving_voter = not (
+            hub.node.replica or hub.node.integrity.damage or cluster_members.out_of_service(hub)
+        )
+        if health.results[STORAGE].attempted_at == NEVER or health_probes.is_storage_in_doubt(hub):
+            health.suspect(STORAGE)
+        return probes
+
+    async def _step(self) -> None:
+        health, node = self._health, self._hub.node
+        probes = self._observe()
+        health.update()
+        # The verdict schedules the probes of work that is known to fail.
+        health.suspected = {work for work in health.suspected if not health.is_failing(work)}
+        rested_at = self._hub.clock.monotonic() - SUSPICION_PAUSE_S
+        doubted = {w for w in health.suspected if health.results[w].attempted_at <= rested_at}
+        for work in (health.verdict.probes | doubted) & probes.keys():
+            self._start(work, partial(self._probe, work, probes[work]))
+        self._log_changes()
+        if node.leading and (candidates := health.substitutes(*ESSENTIAL)):
+            self._start("leadership", partial(node.yield_leadership, candidates))
+
+    def _start(self, name: str, run: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        if name not in self._running:
+            task = self._running[name] = asyncio.create_task(run())
+            task.add_done_callback(lambda _: self._running.pop(name))
+
+    async def _probe(self, work: str, probe: Probe) -> None:
+        started_at, limit_s = self._hub.clock.monotonic(), self._hub.timings.health_probe_s
+        self._health.suspected.discard(work)
+        try:
+            async with asyncio.timeout(limit_s):
+                problem = await probe()
+        except TimeoutError:
+            problem = f"no response within {limit_s:.0f} s"
+        except Exception as error:
+            problem = describe(error)
+        self._health.record(work, problem, started_at)
+        self._health.changed.set()
+
+    def _log_changes(self) -> None:
+        failures = self._health.verdict.failures
+        avoided = {(each.member, each.work): each.problem for each in failures if each.substitutes}
+        for member, work in avoided.keys() - self._avoided:
+            structlog.get_logger().warning(
+                "member avoided", member=member, work=work, reason=avoided[member, work]
+            )
+        for member, work in self._avoided - avoided.keys():
+            structlog.get_logger().info("member no longer avoided", member=member, work=work)
+        self._avoided = set(avoided)
+
+    @asynccontextmanager
+    async def _canceling(self) -> AsyncIterator[None]:
+        try:
+            yield
+        finally:
+            # The node is stopping or reopening, so its successes must displace no member.
+            self._health.is_serving_voter = False
+            self._health.update()
+            tasks = list(self._running.values())
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)

@@ -1,0 +1,125 @@
+"""Tests of this node's dependencies. Each returns its problem or an empty text, or raises."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import TypeAlias
+
+from cluster import DiskReadOnly, Node
+from hexhub.backup.directory import DirectorySchedule
+from hexhub.backup.incremental.bucket import BucketUnavailable
+from hexhub.backup.schedule import Schedule
+from hexhub.errors import StorageFull
+from hexhub.health import reports
+from hexhub.hub import Hub
+from hexhub.oidc.sso import InvalidGrant, Provider, RequestRejected, SignInError
+from hexhub.sites.shared.membership import storage_sharing
+from hexhub.storage.backends import layers_of
+
+Probe: TypeAlias = Callable[[], Awaitable[str]]
+
+IN_SYNC_S = 3.0
+"""Longer than an election."""
+FAILED_BACKUP_S = 300.0
+"""How long a failed backup counts against a destination that can be read."""
+
+
+def sample(node: Node) -> dict[str, str]:
+    """Run the tests that need no request. A replica may lag: it has HEXHUB_REPLICA_MAX_STALE."""
+    try:
+        disk = "" if node.settings.takes_writes() else "the disk is full"
+    except DiskReadOnly:
+        disk = "the disk is read-only"
+    is_current = node.replica or node.in_sync_within(IN_SYNC_S)
+    return {
+        reports.REPLICATION: "" if is_current else "not in sync with a leader",
+        reports.WRITE: disk,
+    }
+
+
+def configured(hub: Hub) -> dict[str, Probe]:
+    """Return the probes of the dependencies that this node uses now."""
+    node = hub.node
+    probes: dict[str, Probe] = {reports.STORAGE: partial(_probe_storage, hub)}
+    for voter in node.voters():
+        if voter.reachable and voter.name != node.settings.name:
+            probes[reports.connection_work(voter.name)] = partial(_probe_member, node, voter.name)
+    if not hub.state.is_active:
+        return probes
+    if hub.auth.sso.settings is not None:
+        probes[reports.SSO] = partial(_probe_provider, hub.auth.sso)
+    if node.replica:
+        return probes
+    if hub.sender.enabled:
+        probes[reports.EMAIL] = hub.sender.probe
+    if hub.backups is not None:
+        probes[reports.BACKUP] = partial(_probe_backups, hub, hub.backups)
+    for mirror in hub.upstreams.mirrors():
+        settings = mirror.upstream.settings
+        if not (settings.offline or settings.key_unknown):
+            probes[reports.upstream_work(settings.name)] = mirror.probe_access
+    return probes
+
+
+def is_storage_in_doubt(hub: Hub) -> bool:
+    """Whether the storage's own checks have found a problem."""
+    return not hub.files.integrity.writable or bool(_wrong_storage(hub))
+
+
+def _wrong_storage(hub: Hub) -> str:
+    if hub.files.collector.ownership.status.detached:
+        return "storage detached"
+    return storage_sharing.mismatch(hub) or ""
+
+
+async def _probe_storage(hub: Hub) -> str:
+    if await hub.storage.writable():
+        return _wrong_storage(hub)
+    bucket = layers_of(hub.storage).bucket
+    return str(bucket.diagnosis) if bucket and bucket.diagnosis else "the storage cannot be written"
+
+
+async def _probe_member(node: Node, name: str) -> str:
+    return "" if await node.can_connect_to(name) else f"{node.member_name} cannot connect to it"
+
+
+async def _probe_provider(provider: Provider) -> str:
+    """Unlike `Provider.check`, this leaves the cached discovery document to the sign-ins."""
+    try:
+        with suppress(InvalidGrant):
+            await provider.refresh("hexhub-availability-check")
+    except RequestRejected as error:
+        # A refusal without an OAuth error code comes from a web filter.
+        return error.cause if error.cause.endswith("403 (no reason)") else ""
+    except SignInError as error:
+        return error.cause
+    return ""
+
+
+async def _probe_backups(hub: Hub, schedule: Schedule) -> str:
+    """A probe writes nothing, so only a real backup reveals a full or write-protected destination."""
+    try:
+        await schedule.probe_destination()
+        if isinstance(schedule, DirectorySchedule):
+            await asyncio.to_thread(_require_writable, schedule.folder)
+    except BaseException:  # including the probe's timeout
+        schedule.last_failure = None  # this explains it, and a later probe detects the repair
+        raise
+    if schedule.last_failure is None:
+        return ""
+    failed_at, kind, message = schedule.last_failure
+    is_recent = hub.clock.monotonic() - failed_at < FAILED_BACKUP_S
+    if is_recent and issubclass(kind, OSError | BucketUnavailable | StorageFull):
+        return f"its last backup failed: {message}"
+    return ""
+
+
+def _require_writable(folder: Path) -> None:
+    existing = next(each for each in (folder, *folder.parents) if each.exists())
+    if not (existing.is_dir() and os.access(existing, os.W_OK)):
+        raise PermissionError(f"{existing} is not a writable directory")
