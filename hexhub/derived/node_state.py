@@ -42,6 +42,12 @@ class State:
 
 ACTIVE = State("active")
 FORMING = State("unjoined", "not part of a cluster yet")
+CATCHING_UP = State(
+    "active",
+    "catching up",
+    "this node is catching up with its cluster",
+    "wait, or run `hexhub doctor` if this persists",
+)
 FORMER_MEMBER = State(
     "unjoined", "not a cluster member", "this node is no longer a cluster member", JOIN_OR_INIT
 )
@@ -64,6 +70,8 @@ class NodeState:
         self.evidence: Evidence | None = None
         self.may_be_copy = False
         """Whether a restored hub is still waiting for a response of its original."""
+        self.is_catching_up = False
+        """Whether this voter has a leader, but has not been in sync since it started."""
         self.join_error = ""
         """Why the last attempt to follow CLUSTER_JOIN failed."""
         self.joining = asyncio.Lock()
@@ -76,7 +84,9 @@ class NodeState:
     def is_active(self) -> bool:
         """Whether this node serves every request. Cheap enough per request."""
         node = self.node
-        return self.evidence is None and not (node.former_member or node.suspended)
+        return self.evidence is None and not (
+            node.former_member or node.suspended or self.is_catching_up
+        )
 
     @property
     def is_copy(self) -> bool:
@@ -149,7 +159,15 @@ class NodeState:
                 reason,
                 "see docs/operations/ownership.md#copied-and-rolled-back-nodes",
             )
-        return ACTIVE if self.evidence is None else self._describe(self.evidence)
+        if self.evidence is not None:
+            return self._describe(self.evidence)
+        return CATCHING_UP if self.is_catching_up else ACTIVE
+
+    def set_catching_up(self, is_catching_up: bool) -> None:
+        """Refuse clients, including those of cached responses, or serve them again."""
+        if is_catching_up != self.is_catching_up:
+            self.is_catching_up = is_catching_up
+            self.node.store.invalidate_all(self.node.store.applied)
 
     def _describe(self, evidence: Evidence) -> State:
         subject, me = evidence.subject, self.node.settings.name

@@ -13,7 +13,7 @@ import structlog
 
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
-from hexhub import __version__
+from hexhub import __version__, membership
 from hexhub.backup import copied_tables, scratch
 from hexhub.backup.restore import is_interrupted
 from hexhub.clock import SYSTEM_CLOCK, Clock
@@ -26,6 +26,7 @@ from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.accounts import first_run_tokens, users
 from hexhub.domain.auth import revocations
+from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import secret_rotation
 from hexhub.errors import CannotStart, Invalid, NotFound
@@ -59,7 +60,6 @@ from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
 from hexhub.mirror.sources.sources import Sources
 from hexhub.node import branding, earlier_departure, keyring, storage_ownership, storage_sharing
-from hexhub.node.catching_up import catch_up, wait_until_formed
 from hexhub.node.components import (
     backup_schedule,
     create_backfill,
@@ -114,6 +114,7 @@ from hexhub.tasks.storage_integrity import StorageIntegrity
 from hexhub.tasks.usage_counters import UsageCounters
 from hexhub.telemetry import tracing
 
+FORMED_EVERY_S = 0.2
 UNPACKING_THREADS = 2
 
 
@@ -173,7 +174,7 @@ async def open_hub(
     """Open a node's services, except the HTTP listeners, and close them in reverse order.
 
     With `linked`, the node accepts connections from other members. If the database is not
-    initialized or far behind, `wait` is called and must return with `wait_until_formed`.
+    initialized, `wait` is called and must return once the cluster has formed.
     """
     now = clock.now
     async with AsyncExitStack() as stack:
@@ -359,7 +360,9 @@ async def _open_tables(
     node.store.on_revoked = lambda index: stale_permissions.record_lagging_members(
         node.stale_members(index)
     )
-    await catch_up(node, wait)
+    if not _has_tables(node.store):
+        await wait(node)
+    await _caught_up(node)
     key = await keyring.open_signing_key(config, node.store, root)
     return _Tables(node, node.store, root, RegistryKey(node.store, root, key))
 
@@ -437,6 +440,12 @@ async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -
         ) from error
 
 
+def _has_tables(store: Store) -> bool:
+    """Whether the hub's keys are stored locally, so that reads can be served without a leader."""
+    with store.view() as view:
+        return settings.get(view, settings.HASHING_KEY) is not None
+
+
 async def cancel_and_wait(task: asyncio.Task[object]) -> None:
     """Cancel a task and wait for it to finish, ignoring its exception."""
     task.cancel()
@@ -480,6 +489,23 @@ async def _last_flush(hub: Hub) -> None:
         async with asyncio.timeout(hub.timings.last_flush_s):
             await hub.counters.flush()
             await hub.download_history.flush()
+
+
+async def _caught_up(node: Node) -> None:
+    """Catch up before serving requests. Without a quorum, continue with the local state."""
+    if membership.was_removed(node):
+        return
+    with suppress(ClusterError):
+        await node.wait_until_caught_up()
+
+
+async def wait_until_formed(node: Node) -> None:
+    """Wait until the cluster has formed and this node has caught up."""
+    while True:
+        try:
+            return await node.store.barrier()
+        except ClusterError:
+            await asyncio.sleep(FORMED_EVERY_S)
 
 
 def public_site(

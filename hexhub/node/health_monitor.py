@@ -13,6 +13,7 @@ import structlog
 from hexhub.health.reports import ESSENTIAL, NEVER, STORAGE
 from hexhub.hub import Hub
 from hexhub.node import health_probes
+from hexhub.node.catching_up import CatchUp
 from hexhub.node.health_probes import Probe
 from hexhub.sites.shared.membership import cluster_members
 from hexhub.task_runner import Task, describe
@@ -26,6 +27,7 @@ class HealthMonitor:
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
         self._health = hub.health
+        self._catch_up = CatchUp(hub)
         self._running: dict[str, asyncio.Task[None]] = {}
         self._avoided: set[tuple[str, str]] = set()
 
@@ -42,7 +44,8 @@ class HealthMonitor:
         )
 
     async def check_at_startup(self) -> None:
-        """Test the storage before the first health check, which could let a rollout continue."""
+        """Run before the first request: one passed health check lets a rollout continue."""
+        self._catch_up.update(at_startup=True)
         if probes := self._observe():
             await self._probe(STORAGE, probes[STORAGE])
             self._health.update()
@@ -66,6 +69,7 @@ class HealthMonitor:
 
     async def _step(self) -> None:
         health, node = self._health, self._hub.node
+        self._catch_up.update()
         probes = self._observe()
         health.update()
         # The verdict schedules the probes of work that is known to fail.

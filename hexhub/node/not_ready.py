@@ -1,4 +1,4 @@
-"""Handles requests while a node waits to form, join or catch up with a cluster."""
+"""Handles requests while a node waits to form or join a cluster."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import msgspec
 from aiohttp.web import BaseRequest, Response
 
 from hexhub.clock import utc_now
-from hexhub.derived.node_state import ACTIVE, FORMING
+from hexhub.derived.node_state import FORMING
 from hexhub.http import client_workarounds, responses, routes
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.sites.shared.membership import cluster_members
@@ -18,23 +18,13 @@ from hexhub.sites.shared.membership import cluster_members
 if TYPE_CHECKING:
     from cluster import Node
 
-MISSED_WRITES = "the writes that this node missed"
-
 
 class NotReadyHandler:
     """Returns 503 for everything except liveness checks until the database is ready."""
 
-    def __init__(
-        self,
-        node: Node,
-        *,
-        insider: bool,
-        is_returning: bool = False,
-        now: Callable[[], datetime] = utc_now,
-    ) -> None:
+    def __init__(self, node: Node, *, insider: bool, now: Callable[[], datetime] = utc_now) -> None:
         self._node = node
         self._now = now
-        self._is_returning = is_returning
         self._insider = insider
         self._retry_after = RetryAfter()
 
@@ -55,11 +45,6 @@ class NotReadyHandler:
             value = cluster_members.state(self._node, FORMING, 1, insider=self._insider)
             # Callers that wait for a quorum send a command next, which this server cannot run.
             value["quorum"] = False
-            if self._is_returning:
-                value |= {"state": ACTIVE.name, "waits_for": MISSED_WRITES}
-        elif self._is_returning:
-            message = "this node is catching up with its cluster; retry or use another node"
-            value = {"status": 503, "message": message}
         else:
             message = "this node is not part of a cluster yet; retry or use another node"
             if self._insider and path == "/cluster/join":

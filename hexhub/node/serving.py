@@ -37,10 +37,9 @@ from hexhub.local.mounts import network_file_system
 from hexhub.metrics.history import sample
 from hexhub.metrics.page import Metrics
 from hexhub.node import background_tasks
-from hexhub.node.app import cancel_and_wait, open_hub, public_site
-from hexhub.node.catching_up import has_tables, wait_until_formed
+from hexhub.node.app import cancel_and_wait, open_hub, public_site, wait_until_formed
 from hexhub.node.health_monitor import HealthMonitor
-from hexhub.node.not_ready import MISSED_WRITES, NotReadyHandler
+from hexhub.node.not_ready import NotReadyHandler
 from hexhub.node.peer_discovery import advertised_address, with_free_cluster_port
 from hexhub.node.reloading import SettingsReloader
 from hexhub.node.saved_lists import saved_lists
@@ -334,9 +333,8 @@ class Stopped(Exception):
 
 
 async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) -> None:
-    """Serve 503 responses until this node has its cluster's tables. Raises Stopped."""
-    handler = partial(NotReadyHandler, node, is_returning=has_tables(node))
-    public, operator = (Server(handler(insider=each)) for each in (False, True))
+    """Serve 503 responses until this node is part of a cluster. Raises Stopped."""
+    public, operator = (Server(NotReadyHandler(node, insider=each)) for each in (False, True))
     formed = asyncio.ensure_future(wait_until_formed(node))
     stopped = asyncio.ensure_future(stop.wait())
     try:
@@ -360,8 +358,6 @@ async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) 
 def _waiting_for(node: Node) -> dict[str, str]:
     """Log fields. A rollout waits for this pod, so it never corrects the pods that this one needs."""
     seen, namespace = node.status(), os.environ.get("POD_NAMESPACE")
-    if has_tables(node) and seen.leader:
-        return {"waits_for": MISSED_WRITES}
     if not (namespace and seen.lacks):
         return {"waits_for": cluster_members.waiting_reason(seen)}
     label = f"app.kubernetes.io/name={seen.node.rpartition('-')[0]}"

@@ -184,8 +184,7 @@ class RunningNode:
     def has_tables(self) -> bool:
         """Whether its hub has replaced the startup server, which reported a quorum before 0.5.0."""
         try:
-            body = self.request("GET", "/public_key").body
-            return b"not part of a cluster yet" not in body and b"is catching up" not in body
+            return b"not part of a cluster yet" not in self.request("GET", "/public_key").body
         except (OSError, http.client.HTTPException):
             return False
 

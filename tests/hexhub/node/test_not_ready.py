@@ -14,7 +14,7 @@ from aiohttp.web import Server, ServerRunner, TCPSite
 
 from cluster import Node, NodeSettings
 from hexhub.node import serving
-from hexhub.node.catching_up import wait_until_formed
+from hexhub.node.app import wait_until_formed
 from hexhub.node.not_ready import NotReadyHandler
 from hexhub.schema import schema
 from tests.support.polling import eventually
