@@ -22,7 +22,7 @@ from hexhub.domain.operations import backups
 from hexhub.domain.operations.backups import BackupRunning, Outcome
 from hexhub.errors import HubError, NotFound
 from hexhub.health.member_health import MemberHealth
-from hexhub.health.reports import BACKUP
+from hexhub.health.reports import BACKUP, ESSENTIAL
 from hexhub.health.verdict import Verdict
 from hexhub.storage.fence import FENCE, Destination
 from hexhub.storage.ownership import Status
@@ -236,10 +236,11 @@ class Schedule(ABC):
         return assignment.is_assigned(node, self.health.verdict if self.health else Verdict())
 
     async def _run_until_replaced(self, run: asyncio.Task[None], node: Node) -> None:
-        """Cancel a run on a failing destination, because it holds the lease that a substitute needs."""
+        """Cancel a broken member's run, because it holds the lease that a substitute needs."""
         try:
             while not (await asyncio.wait([run], timeout=ASSIGNMENT_POLL_S))[0]:
-                if self.health and self.health.substitutes(BACKUP) and not self._is_assigned(node):
+                is_avoided = self.health and self.health.substitutes(BACKUP, *ESSENTIAL)
+                if is_avoided and not self._is_assigned(node):
                     return
             run.result()
         finally:

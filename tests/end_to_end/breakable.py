@@ -116,6 +116,6 @@ def install():
     )
     os.statvfs, app.backup_schedule = measure_disk, create_frequent_schedule
     timings = SYSTEM_CLOCK.timings
-    timings.health_stall_s, timings.health_probe_s, timings.health_damping_s = 1, 3, 7
+    timings.health_stall_s, timings.health_probe_s, timings.health_damping_s = 1, 5, 7
     sso_rechecks.EVERY_S = BucketSchedule.check_interval_s = schedule.RETRY_S = 1
     health_probes.FAILED_BACKUP_S = 2

@@ -16,11 +16,13 @@ from hexhub.cli.diagnostics.checks_local import Finding, now
 from hexhub.cli.diagnostics.cluster_state import read_state
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.config import Config
-from hexhub.errors import HubError
+from hexhub.errors import HubError, Unavailable
 from hexhub.formats.configuration import mail_server
 from hexhub.outbound.proxies import proxy_for
 
 DIAL_S = 3.0
+BUCKET_S = 25.0
+"""Long enough for the SDK's retries of a refused connection, whose diagnosis is more specific."""
 MAIL_S = 10.0
 SLOW_S = 5
 SKEW_NOTE_S, SKEW_BAD_S = 2.0, 30.0
@@ -178,8 +180,13 @@ async def _try_bucket(config: Config) -> tuple[bool, bool]:
 
     storage = await S3Storage.connect(components.bucket_of(config))
     try:
-        await storage.check()
+        async with asyncio.timeout(BUCKET_S):
+            await storage.check()
         return storage.removes_for_good, storage.wrong_region
+    except TimeoutError:
+        raise Unavailable(
+            f"the bucket {config.s3_bucket} did not respond within {BUCKET_S:.0f} seconds"
+        ) from None
     finally:
         await storage.close()
 
