@@ -22,7 +22,7 @@ from hexhub.health.verdict import Verdict, decide
 Watch: TypeAlias = Callable[[], AbstractContextManager[Callable[[], None]]]
 """`MemberHealth.watch` for one kind of work."""
 
-CHECK_S = 20.0
+CHECK_S = 30.0
 """How long an operator's request for probes remains in the report."""
 
 

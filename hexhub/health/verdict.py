@@ -11,6 +11,8 @@ from dataclasses import dataclass
 
 from hexhub.health.reports import CLUSTER_PORT, ESSENTIAL, NEVER, Report, Result
 
+CONFIRMATION_S = 4.0
+"""A busy member can miss one probe's deadline, so a shorter failure is not blamed on it."""
 PROBE_MIN_S = 2.0
 PROBE_MAX_S = 30.0
 PROBE_BACKOFF = 0.1
@@ -25,7 +27,7 @@ class Failure:
     work: str
     problem: str
     is_isolated: bool
-    """Whether a serving voter's latest attempt at this work succeeded."""
+    """Whether the failure is confirmed, and a serving voter's latest attempt succeeded."""
     substitutes: frozenset[str] = frozenset()
     """The voters that are proven to do the work instead. If there are any, the member is avoided."""
     blocks_readiness: bool = False
@@ -39,7 +41,7 @@ class Verdict:
     probes: frozenset[str] = frozenset()
     """The work that this node should probe now."""
     unchecked: frozenset[str] = frozenset()
-    """The members that have yet to complete the probes that an operator requested."""
+    """The members that have yet to complete a requested check, or to confirm a failure."""
 
     def avoided(self, *works: str) -> set[str]:
         """The members to avoid for any of these kinds of work."""
@@ -76,7 +78,10 @@ def decide(reports: Mapping[str, Report], me: str, now: float, damping_s: float)
     unchecked = frozenset(
         name
         for name, report in reports.items()
-        if any(each.attempted_at < requested_at for each in report.results.values())
+        if any(
+            each.attempted_at < requested_at or _is_unconfirmed(each)
+            for each in report.results.values()
+        )
     )
     return Verdict(failures, probes, unchecked)
 
@@ -85,7 +90,9 @@ def _evaluate(reports: Mapping[str, Report], name: str, work: str, damping_s: fl
     own = reports[name].results[work]
     kind, _, target = work.partition("/")
     if kind == CLUSTER_PORT:  # the target is running, or it would not have been probed
-        return Failure(member=target, work=kind, problem=own.problem, is_isolated=True)
+        return Failure(
+            member=target, work=kind, problem=own.problem, is_isolated=not _is_unconfirmed(own)
+        )
     witnesses = _find_witnesses(reports, name, work)
     # A rollout must stop at its first member, which has never succeeded with its new settings.
     is_new = work in ESSENTIAL and own.succeeded_at == NEVER
@@ -106,10 +113,14 @@ def _evaluate(reports: Mapping[str, Report], name: str, work: str, damping_s: fl
         member=name,
         work=work,
         problem=own.problem,
-        is_isolated=bool(witnesses),
+        is_isolated=bool(witnesses) and not _is_unconfirmed(own),
         substitutes=substitutes,
         blocks_readiness=work in ESSENTIAL and (bool(substitutes) or awaits_confirmation),
     )
+
+
+def _is_unconfirmed(result: Result) -> bool:
+    return bool(result.problem) and result.failed_at - result.failing_since < CONFIRMATION_S
 
 
 def _find_witnesses(reports: Mapping[str, Report], name: str, work: str) -> dict[str, Result]:

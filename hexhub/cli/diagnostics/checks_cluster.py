@@ -14,7 +14,8 @@ from hexhub.cli.diagnostics.cluster_state import inactivity, read_state
 from hexhub.cli.framework.node import Failed, Options
 from hexhub.formats.text.control_characters import for_terminal
 
-PROBES_S = 15.0
+PROBES_S = 25.0
+"""Long enough for a probe that hangs twice."""
 POLL_S = 0.5
 
 
@@ -58,7 +59,7 @@ def _check_dependencies(options: Options) -> Iterator[Finding]:
 
 
 def problem_findings(state: dict[str, Any]) -> Iterator[Finding]:
-    """Yield each member's failures. One that no voter is spared is an outage of the dependency."""
+    """Yield each member's failures. Other checks report an outage that affects all members."""
     for each in state.get("problems", ()):
         message = for_terminal(f"{each['work']} check fails on {each['member']}: {each['problem']}")
         if each["avoided"]:

@@ -122,3 +122,9 @@ def test_the_largest_report_can_be_sent():
     result = Result().after("\N{SNOWMAN}\ud800" * 1000, 0, 0)
     results = {f"upstream/{number:0255}": result for number in range(reports.RESULTS_MAX)}
     assert len(reports.encode(Report(results=results), 0)) <= REPORT_BYTES_MAX
+
+
+@pytest.mark.parametrize(("own", "is_confirmed"), [("+0 -20 -22", False), ("+0 -20 -24", True)])
+def test_a_member_is_blamed_only_for_a_repeated_failure(own, is_confirmed):
+    found = verdict(a=voter(email=own), b=voter(email=WORKING))
+    assert (found.failures[0].is_isolated, not found.unchecked) == (is_confirmed, is_confirmed)
