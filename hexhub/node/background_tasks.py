@@ -51,6 +51,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     store, now = hub.store, hub.now
     yield StateWatcher(hub, config).task()
     yield hub.settings.task()
+    yield HealthMonitor(hub).task()
     yield Task("cache_warmup", partial(_warm_caches, hub), None)
     yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
     yield hub.counters.task()
@@ -100,7 +101,6 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         yield outbound_tasks.assign_advisories(hub, feed.task())
     if hub.node.clustered:
         streams, members = hub.node.streams, hub.node.members
-        yield HealthMonitor(hub).task()
         yield LimitExchange(streams, config.node_name, members, hub.limits).task()
         yield assignment.task(hub.node, has_settings=hub.backups is not None)
     if hub.backups is not None:

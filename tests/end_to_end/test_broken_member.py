@@ -9,6 +9,7 @@ import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from itertools import count
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -274,9 +275,10 @@ def health(node, check):
     return node.request("GET", f"/health/{check}").status
 
 
-def failed_members(node):
+def failed_members(node, text=""):
+    """The members that `doctor` blames, in a message with this text."""
     findings = json.loads(node.try_command("doctor", "--json").stdout)["findings"]
-    bad = (each["about"] for each in findings if each["level"] == "bad")
+    bad = (each["about"] for each in findings if each["level"] == "bad" and text in each["message"])
     return {about.removeprefix("member ") for about in bad if about.startswith("member ")}
 
 
@@ -318,7 +320,7 @@ def test_one_broken_member(hub, work, mode, role):
     with hub.broken([node], work, mode):
         hub.use(node, work)
         until(is_known, lambda: [state(each)["problems"] for each in hub.nodes], MINUTE_S)
-        doctors = hub.pool.map(failed_members, hub.nodes)
+        doctors = hub.pool.map(partial(failed_members, text=f"{work} check"), hub.nodes)
         if is_essential:
             until(lambda: hub.members.leader is not node, "another leader", MINUTE_S)
             safety = others[0].operator("GET", "/cluster/safety")
