@@ -34,7 +34,7 @@ def test_no_page_about_accounts_and_rights_goes_by_old_ones() -> None:
         for route in routes
         if stale_permissions.may_read(route.pattern)
     }
-    overview = {"/admin", "/admin/live"}
+    overview = {"/admin", "/admin/live", "/admin/cluster"}
     assert {pattern for pattern, name in read.items() if name in GUARDED} == overview
     overview.add("/api/admin/cluster")
     key_lists = {
