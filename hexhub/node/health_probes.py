@@ -72,9 +72,8 @@ def is_storage_in_doubt(hub: Hub) -> bool:
 
 
 def _wrong_storage(hub: Hub) -> str:
-    if hub.files.collector.ownership.status.detached:
-        return "storage detached"
-    return storage_sharing.mismatch(hub) or ""
+    is_detached = hub.files.collector.ownership.status.detached
+    return storage_sharing.mismatch(hub) or ("storage detached" if is_detached else "")
 
 
 async def _probe_storage(hub: Hub) -> str:

@@ -244,8 +244,7 @@ def list_backups(options: Options, location: Path | S3Url | None, as_json: bool)
     rows = [
         (
             each["created_at"],
-            ("complete" if each["complete"] else "incomplete")
-            + (",tables-only" if each.get("tables_only") else ""),
+            "complete" if each["complete"] else "incomplete",
             "-" if each["bytes"] is None else str(each["bytes"]),
             each["name"],
         )
@@ -254,6 +253,9 @@ def list_backups(options: Options, location: Path | S3Url | None, as_json: bool)
     table = format_table(rows, ("CREATED", "STATE", "BYTES", "NAME"))
     text = table if rows else f"No backups in {value['location']}."
     show(value, as_json, text + (f"\nWarning: {value['problem']}" if value.get("problem") else ""))
+    for each in value["backups"]:  # on stderr, because scripts read the table's columns
+        if each.get("tables_only") and not as_json:
+            click.echo(f"note: {each['name']} is tables-only, and has no packages", err=True)
 
 
 @backup.command("run")

@@ -84,7 +84,7 @@ async def test_commands_and_pages_identify_a_tables_only_archive(tmp_path, setti
         node.hub.hub.backups.tables_only = tables_only
         assert (await node("backup", "run")).code == 0
         for command in (("backup", "list"), ("backup", "list", folder)):
-            assert ("tables-only" in (await node(*command)).out) == tables_only
+            assert ("tables-only" in (await node(*command)).err) == tables_only
             (entry,) = json.loads((await node(*command, "--json")).out)["backups"]
             assert (entry["complete"], entry["tables_only"]) == (True, tables_only)
         assert ("tables only" in (await node("backup", "verify", folder)).out) == tables_only

@@ -162,3 +162,14 @@ async def test_peers_refill_a_new_directory(cluster, tmp_path):
     await check_ownership(members)
     await cluster.publish(second)
     await cluster.assert_served_by(second)
+
+
+async def test_a_detached_member_among_correct_ones_reports_the_mismatch(cluster, s3_server):
+    settings = await bucket_settings(s3_server)
+    first, second = members = await cluster.form(settings, settings)
+    await cluster.publish(first)
+    await cluster.established(*members)
+    await second.restart(s3_bucket_path="hbu")
+    await second.reports("mismatch")
+    await check_ownership(members)
+    assert (await second.health("ready")).value["status"] == "storage mismatch"

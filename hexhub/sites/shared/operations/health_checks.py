@@ -63,7 +63,7 @@ async def _not_ready_reason(hub: Hub) -> str | None:
     if reason := cluster_members.out_of_service(hub) or _table_problem(hub):
         return reason
     if hub.files.collector.ownership.status.detached:
-        return "storage detached"
+        return storage_sharing.not_ready_reason(hub) or "storage detached"
     state = hub.node.status()
     if state.disk_read_only:
         return "disk read-only"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+from hexhub.backup.directory import DirectorySchedule
 from hexhub.domain.operations import backups
 from hexhub.hub import Hub
 from hexhub.sites.web.admin import upstream
@@ -64,7 +65,9 @@ def _backup(hub: Hub) -> Indicator:
             return "not configured", "badge warn"
         return ("failed", "badge bad") if schedule.failures else ("none yet", "badge warn")
     late = now - max(success_times) > 2 * (schedule.every if schedule else A_DAY)
-    return ago(max(success_times), now), "badge bad" if late else "badge good"
+    tables_only = isinstance(schedule, DirectorySchedule) and schedule.tables_only
+    summary = ago(max(success_times), now) + (", tables only" if tables_only else "")
+    return summary, "badge bad" if late else "badge good"
 
 
 def _upstream(hub: Hub) -> Indicator:
