@@ -109,7 +109,7 @@ send_once(Method, Request) ->
                 receive
                     {http, {Id, {error, _} = Failure}} -> Failure;
                     {http, {Id, Response}} -> {ok, Response}
-                after 180000 -> {error, timeout}
+                after proplists:get_value(timeout, get(http_options)) -> {error, timeout}
                 end;
             Failure -> Failure
         end
