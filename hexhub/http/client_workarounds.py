@@ -12,7 +12,7 @@ READS_AS_SUCCESS = frozenset({400, 406, 408, 411, 413, 429, 503, 504})
 _MESSAGE_CRASHES = re.compile(r"(?<![\w/.-])hex/2\.(?:[1-4]\.|5\.0-)", re.IGNORECASE)
 """`Hex/2.2.2 (Elixir/1.18.0)` up to 2.2, `hex_core/0.15.0 hex/2.4.2` since."""
 _HEX_VERSION = re.compile(r"(?<![\w/.-])hex/([0-9]{1,4})\.([0-9]{1,4})\.", re.IGNORECASE)
-_ERLANG_CLIENT = re.compile(r"(?:hex_core|hex|mix|rebar3?)/", re.IGNORECASE)
+_ERLANG_CLIENT = re.compile(r"(?:hex_core|hex|mix|rebar3?)/|hexhub-setup", re.IGNORECASE)
 
 
 def retry_after_header(agent: str, seconds: int) -> dict[str, str]:
