@@ -10,8 +10,10 @@ from pathlib import Path
 
 from cluster.transport import handshake
 from hexhub.backup import schedule
+from hexhub.backup.incremental import exclusion
 from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.clock import SYSTEM_CLOCK
+from hexhub.domain.operations import backups
 from hexhub.node import app, health_probes
 from hexhub.outbound.http_client import Client
 from hexhub.tasks import sso_rechecks
@@ -119,3 +121,5 @@ def install():
     timings.health_stall_s, timings.health_probe_s, timings.health_damping_s = 1, 5, 7
     sso_rechecks.EVERY_S = BucketSchedule.check_interval_s = schedule.RETRY_S = 1
     health_probes.FAILED_BACKUP_S = 2
+    # A member that is partitioned during a backup cannot release its lease, like a killed one.
+    backups.LEASE, exclusion.RENEW_S = timedelta(seconds=24), 6
