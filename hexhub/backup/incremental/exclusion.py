@@ -7,7 +7,7 @@ import secrets
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
-from cluster import ClusterError
+from cluster import ClusterError, using_disk_reserve
 from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.backup.ownership import BackupOwnership, NotOwner
 from hexhub.backup.write import Source
@@ -86,4 +86,5 @@ async def hold(
         await asyncio.gather(renewing, return_exceptions=True)
         with suppress(ClusterError, StateConflict, TimeoutError):  # it then expires
             async with asyncio.timeout(RELEASE_TIMEOUT_S):
-                await store.transact(backups.renew_lease, token, None)
+                with using_disk_reserve():  # a full disk must not delay another voter's backups
+                    await store.transact(backups.renew_lease, token, None)
