@@ -125,6 +125,9 @@ mix_options(#{file := File}, Names) ->
         [{recommended, [aliases, 'deps.get'], "[\"loadconfig\", \"deps.get\"]"}] ++
         [{organization, [package, organization], ["\"", Each, "\""]} || Each <- Organization].
 
+option_edit(File, Option, unsafe) ->
+    #{lines := Lines} = option_edit(File, Option, manual),
+    edit(recommended, File, ["# First make sure that the configuration can be evaluated twice.\n", Lines], manual);
 option_edit(File, {Kind, [Section, Key], Code}, Source) ->
     Purpose = #{hex => "Prevents publishing to hex.pm", aliases => "Makes editors fetch from the hub",
                 package => "Prevents a public release"},

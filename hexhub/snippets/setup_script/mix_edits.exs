@@ -39,18 +39,23 @@ defmodule HexHub.Edits do
       section == :package and (config[:package] == nil or current != nil) -> :unneeded
       current == value -> :unneeded
       section == :aliases and List.first(List.wrap(current)) == hd(value) -> :unneeded
-      section == :aliases and not reloadable?() -> :unneeded
+      section == :aliases and not reloadable?() -> :unsafe
       current == nil -> try_option(source, keys, code, value)
       section == :aliases -> try_option(source, keys, inspect(hd(value)), [hd(value) | current])
       true -> :manual
     end
   end
 
-  # With the alias, `mix deps.get` evaluates the configuration twice.
+  # With the alias, `mix deps.get` evaluates the configuration twice. The files of the other
+  # environments must not run here, so they are searched for code that can register a name.
   defp reloadable? do
     path = Mix.Project.config()[:config_path]
     load = fn -> Config.Reader.read!(path, env: Mix.env(), target: Mix.target()) end
-    not File.regular?(path) or :error not in [attempt(load), attempt(load)]
+    files = Path.wildcard("#{Path.dirname(path)}/*.exs") -- ["#{Path.dirname(path)}/runtime.exs"]
+    registers = ~r/^[^#\n]*((Agent|GenServer)\.start|\.start_link|:ets\.new|Process\.register)/m
+
+    not Enum.any?(files, &(File.read!(&1) =~ registers)) and
+      (not File.regular?(path) or :error not in [attempt(load), attempt(load)])
   end
 
   defp try_option(source, [section, key] = keys, code, value) do

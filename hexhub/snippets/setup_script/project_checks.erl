@@ -38,7 +38,7 @@ project_problems(Projects, Dir, Profile) ->
         [format("~ts replaces the profile's repositories. Remove the word replace from its repos term.", [File])
          || #{tool := rebar3, file := File} <- Selecting ++ [Other || MachineWide, Other <- Others],
             {hex, Hex} <- terms(File), {repos, replace, _} <- Hex] ++
-        [format("~ts lists ~ts, from which your API key cannot fetch. Check that name and your membership.", [File, Name])
+        [format("~ts lists ~ts, from which your API key cannot fetch. Remove that entry, or check its name and your membership.", [File, Name])
          || #{tool := rebar3, file := File} <- Selecting, {hex, Hex} <- terms(File), {repos, Entries} <- Hex,
             #{name := <<"hexpm:", _/binary>> = Name} = Entry <- Entries,
             not is_map_key(repo_url, Entry), not is_map_key(Name, hex_repositories(Profile))] ++

@@ -200,11 +200,13 @@ def test_an_unsafe_edit_is_left_to_the_user_and_fails_the_setup(machine, case):
     machine.run("! grep -r api_url: .")
 
 
-def test_a_configuration_that_loads_only_once_gets_no_alias(machine):
-    once = "{:ok, _} = Agent.start(fn -> 1 end, name: :secrets)\n"
-    selector = setup_script.render_file("selector.exs", URL)
-    write(machine, {"mix.exs": project(), "config/config.exs": once + selector})
-    machine.run(f"{EDIT} && grep api_url mix.exs && ! grep loadconfig mix.exs")
+@pytest.mark.parametrize("file", ["env.exs", "config/prod.exs"])
+def test_a_configuration_that_loads_only_once_gets_no_alias(machine, file):
+    config = 'Code.eval_file("env.exs")\n' + setup_script.render_file("selector.exs", URL)
+    write(machine, {"mix.exs": project(), "config/config.exs": config, "env.exs": ""})
+    write(machine, {file: "{:ok, _} = Agent.start(fn -> 1 end, name: :secrets)"})
+    assert "can be evaluated twice" in machine.run(EDIT)
+    machine.run("grep api_url mix.exs && ! grep loadconfig mix.exs")
 
 
 @pytest.mark.parametrize("width", [80, 200])
