@@ -32,6 +32,7 @@ class ImportScope:
     packages: tuple[str, ...]
     docs: bool
     owners: bool
+    only_public: bool = False
 
 
 class HubSource:
@@ -53,8 +54,15 @@ class HubSource:
 
     async def names(self) -> list[str]:
         names = list(dict.fromkeys(self._scope.packages or await self._client.names()))
+        self._check_repository()
         self._names = set(names)
         return names
+
+    def _check_repository(self) -> None:
+        """The first signed file names the repository. With `packages`, that is a package's entry."""
+        signed = self._client.repository
+        if self._scope.only_public and signed is not None and signed != "hexpm":
+            raise source.repository_required(f"the source is the repository {signed[:100]!a}")
 
     async def has_package(self, name: str) -> bool:
         if name in self._names or not self._scope.packages:
@@ -67,6 +75,7 @@ class HubSource:
         package = await self._client.package(name)
         if package is None:
             raise Malformed("there is no such package")
+        self._check_repository()
         self._read[name] = source.registry_releases(package, self._names)
         return self._read[name]
 

@@ -77,7 +77,7 @@ def hub(
     packages: tuple[str, ...],
     docs: bool,
     owners: bool,
-    repository: str,
+    repository: str | None,
     user: str,
     dry_run: bool,
     as_json: bool,
@@ -102,13 +102,14 @@ def hub(
 
     place = _source_location(url, api_url, organization, _key(key_file))
     pem = None if pem_file is None else input_files.read_text(pem_file).encode()
-    report, target = ImportReport(), Target(options, repository)
+    report, target = ImportReport(), Target(options, "hexpm" if repository is None else repository)
+    scope = ImportScope(packages, docs, owners, only_public=repository is None)
     journal = Journal(f"{place.tree} {place.api}")
 
     async def run() -> None:
         async with connect_source(place, ca_file, patient=True) as client:
             await client.trust(pem, fingerprint, tls=trust_tls)
-            source = HubSource(client, ImportScope(packages, docs, owners), journal, report)
+            source = HubSource(client, scope, journal, report)
             await Pipeline(source, target, report, user=user, dry_run=dry_run).run()
             if client.tls_only:
                 report.warnings["signature"] = (

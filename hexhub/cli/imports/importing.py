@@ -24,7 +24,8 @@ def import_() -> None:
 
 
 repository_option = click.option(
-    "--repository", default="hexpm", show_default=True, help="The repository to import into."
+    "--repository",
+    help="The repository to import into. Required for a private source.  [default: hexpm]",
 )
 user_option = click.option(
     "--user", required=True, help="The publisher for packages without a local owner."
@@ -71,7 +72,7 @@ def static(
 @as_json
 @click.pass_obj
 def phoenix(
-    options: Options, file: Path, repository: str, user: str, dry_run: bool, as_json: bool
+    options: Options, file: Path, repository: str | None, user: str, dry_run: bool, as_json: bool
 ) -> None:
     """Import users, owners, releases and docs from a Phoenix HexHub backup.
 
@@ -81,11 +82,13 @@ def phoenix(
     from hexhub.cli.imports.pipeline import Pipeline
     from hexhub.cli.imports.target import Target
 
-    report, target = ImportReport(), Target(options, repository)
+    report, target = ImportReport(), Target(options, "hexpm" if repository is None else repository)
     try:
         with open_tar(file) as archive:
             source = PhoenixBackup(archive, report)
-            if repository == "hexpm":
+            if repository is None:
+                source.require_public()
+            elif repository == "hexpm":
                 source.warn_about_private_packages(report)
             asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
     except READ_ERRORS as error:

@@ -14,6 +14,7 @@ from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import source
 from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease, Unverifiable
+from hexhub.domain.core.typed_names import abbreviate
 from hexhub.schema import PUBLIC
 
 TABLES = ("users.json", "owners.json", "releases.json")
@@ -57,14 +58,24 @@ class PhoenixBackup:
                 self._files[folder, name, version] = member
                 self._listed[name].setdefault(version, {})
 
+    def _private_names(self) -> list[str]:
+        rows = self._rows("packages/metadata.json")
+        return [str(row.get("name")) for row in rows if row.get("private")]
+
+    def require_public(self) -> None:
+        """Raise Failed if the backup has a private package."""
+        if names := [ascii(name[:100]) for name in self._private_names()]:
+            raise source.repository_required(
+                f"the backup has private packages ({abbreviate(names)})"
+            )
+
     def warn_about_private_packages(self, report: ImportReport) -> None:
         """Name the packages that an import into the public repository discloses."""
-        for row in self._rows("packages/metadata.json"):
-            if row.get("private"):
-                report.warnings[str(row.get("name"))] = (
-                    "is private in the backup, but the target is the public repository: "
-                    "use --repository for an organization"
-                )
+        for name in self._private_names():
+            report.warnings[name] = (
+                "is private in the backup, but the target is the public repository: "
+                "use --repository for an organization"
+            )
 
     async def names(self) -> list[str]:
         return sorted(self._listed)

@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal, Protocol
 
+from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.framework.node import Failed
 from hexhub.errors import Malformed
 from hexhub.formats.packages import tarball
 from hexhub.formats.repository.registry_values import (
@@ -174,3 +176,9 @@ def parse_archive_name(file: str) -> tuple[str, str]:
     """Return the package and version. An unusual name is returned with an empty version."""
     match = ARCHIVE_NAME.fullmatch(file)
     return (match[1], match[2]) if match else (file, "")
+
+
+def repository_required(reason: str) -> Failed:
+    """Return the error for an import that could make private packages public by omission."""
+    advice = "add --repository ORGANIZATION, or --repository hexpm to make its packages public"
+    return Failed(f"{reason}: {advice}", ExitCode.USAGE)

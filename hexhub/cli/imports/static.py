@@ -48,14 +48,10 @@ def default_repository(found: source.Source) -> str:
     if names == {"hexpm"}:
         return "hexpm"
     other = min(names - {"hexpm"}, default=None)
-    raise Failed(
-        (
-            f"the registry is signed for {other[:100]!a}"
-            if other
-            else "the directory names no repository"
-        )
-        + ": add --repository ORGANIZATION, or --repository hexpm to make its packages public",
-        ExitCode.USAGE,
+    raise source.repository_required(
+        f"the registry is signed for {other[:100]!a}"
+        if other
+        else "the directory names no repository"
     )
 
 

@@ -533,3 +533,28 @@ async def test_a_transfer_requires_evidence_of_an_organization(scene, status):
     assert [row.username for row in scene.rows(Owner, name)] == ["mara"]
     await scene.mara.put(f"/api/packages/{name}/owners/{organization}", {"transfer": True})
     assert (await scene.hub())[0] == 0
+
+
+async def test_a_private_source_needs_a_repository(scene):
+    body = package("undisclosed")
+    scene.source.add(body)
+    scene.source.build()
+    files = {
+        "manifest.json": b"{}",
+        "users.json": b"[]",
+        "owners.json": b"[]",
+        "releases.json": b"[]",
+        "packages/metadata.json": b'[{"name": "undisclosed", "private": true}]',
+        "packages/undisclosed-1.0.0.tar": body,
+    }
+    hub = ("hub", scene.url, "--fingerprint", FINGERPRINT)
+    phoenix = ("phoenix", str(phoenix_backup(scene.folder / "a.tar", files)))
+    scene.repository = "hexpm"
+    for words in (hub, (*hub, "--package", "undisclosed"), phoenix):
+        output = await scene.node(
+            "import", *words, "--user", "mara", XDG_CACHE_HOME=str(scene.folder)
+        )
+        assert (output.code, "add --repository" in output.err) == (2, True), output
+        assert not scene.rows(Release, "undisclosed")
+    await scene.hub()
+    assert scene.rows(Release, "undisclosed")
