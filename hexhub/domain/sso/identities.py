@@ -132,6 +132,26 @@ def is_suspended_without_link(view: View, user: User, issuer: str) -> bool:
     return identity is None or identity.issuer not in providers.urls(view, issuer)
 
 
+def find_suspended_by_address(view: View, address: str, issuer: str) -> User | None:
+    """Find the suspended account that a new identity would evade. This can read every account.
+
+    An account that verified the address takes precedence, so that an administrator can admit the
+    address's owner by creating one.
+    """
+    if not address:
+        return None
+    if holder := users.find_by_address(view, address):
+        return holder if is_suspended_without_link(view, holder, issuer) else None
+    suspended = (user for user in view.scan(User) if is_suspended_without_link(view, user, issuer))
+    return next((user for user in suspended if _sso_address(view, user) == address.lower()), None)
+
+
+def _sso_address(view: View, user: User) -> str | None:
+    """Return an SSO user's primary address. Others do not count: a user can type anybody's."""
+    used_sso = user.password_hash is None or of_user(view, user.username) is not None
+    return user.primary.address if used_sso and user.primary else None
+
+
 def list_suspended_without_link(view: View, issuer: str) -> list[str]:
     """Name the suspended users who could sign in as new users. This reads every account."""
     return [

@@ -7,7 +7,8 @@ from datetime import datetime
 from aiohttp.web import Response, StreamResponse
 
 from cluster import Transaction
-from hexhub.domain.accounts import pending_members, sessions, users
+from hexhub.derived import table_scans
+from hexhub.domain.accounts import pending_members, sessions
 from hexhub.domain.core import encryption
 from hexhub.domain.sso import (
     group_roles,
@@ -152,12 +153,15 @@ async def _create(
     hub, person = call.hub, newcomer.person
     proved = person.address_verified and address == person.address
     with hub.store.view() as view:
-        # The provider's address counts, because the form accepts any other.
-        holder = users.find_by_address(view, person.address) if person.address else None
-        is_suspended = holder and identities.is_suspended_without_link(view, holder, person.issuer)
         is_listed = address == person.address and pending_members.is_pending(view, address.lower())
-    if holder and is_suspended:
+    # The provider's address counts, because the form accepts any other.
+    holder = await table_scans.read_in_thread(
+        hub.store, identities.find_suspended_by_address, person.address, person.issuer
+    )
+    if holder:
         cause = "a new identity has the email address of a suspended account; resume or delete that account"
+        if person.address.lower() not in holder.verified_addresses:
+            cause += ", or create an account for the owner of that unverified address"
         hub.auth.sso.failures.record(cause, call.now, holder.username)
         return login.form(call, newcomer.back, SUSPENDED, 403)
     user = await hub.store.transact(

@@ -10,12 +10,13 @@ import pytest
 import structlog
 from joserfc import jwt
 from joserfc.jwk import RSAKey
+from msgspec import structs
 
 from hexhub.backup import reencryption
 from hexhub.domain.accounts import emails, organizations, pending_members, suspension
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
-from hexhub.schema import Identity, Membership, User
+from hexhub.schema import Email, Identity, Membership, User
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.grants import code, second_factor
@@ -387,9 +388,55 @@ async def test_a_listed_address_that_the_provider_does_not_verify_can_sign_in(hu
     assert [row.role for row in rows(hub, Membership)] == ["write"]
 
 
-async def test_a_suspension_survives_a_new_provider(hub, acme, browser):
+async def set_unverified_address(hub, username, address):
+    def change(tx):
+        typed = (Email(address=address, primary=True),)
+        tx.put(structs.replace(tx.get(User, username), emails=typed))
+
+    await hub.hub.store.transact(change)
+
+
+@pytest.mark.parametrize("uses_sso", [True, False])
+async def test_an_address_that_a_suspended_user_typed_does_not_lock_its_owner_out(
+    hub, acme, browser, uses_sso
+):
+    root = await hub.user("root", admin=True, permissions=("admin",))
+    if uses_sso:
+        acme.person |= {"preferred_username": "olaf", "email": "olaf@acme.example"}
+        await visit(Browser(hub), acme)
+    else:
+        await hub.user("olaf", password="a good password")
+    await set_unverified_address(hub, "olaf", "mara@acme.example")
+    await hub.hub.store.transact(suspension.suspend, OPERATOR, "olaf", hub.hub.now())
+    async with providers.providing() as new:
+        sso, new.now = hub.hub.auth.sso, hub.clock.now
+        sso.settings = replace(sso.settings, issuer=new.url)
+        await root.post("/api/admin/sso/move", {"new_provider": True})
+        page = await visit(browser, new)
+        if uses_sso:
+            assert page.status == 403
+            with hub.hub.store.view() as view:
+                shown = sso.failures.latest(view, hub.hub.now())[0]
+            assert (shown.username, "create an account for" in shown.cause) == ("olaf", True)
+            owner = {
+                "name": "mara",
+                "email": "mara@acme.example",
+                "password": "a good password",
+            }
+            assert (await root.post("/api/admin/users", owner)).status == 201
+            assert (await visit(browser, new)).location == "/login/sso/account"
+            await browser.sign_in("mara", owner["password"])
+            await browser.send("/login/sso/link", "/login/sso/link")
+        assert "mara" in [row.username for row in rows(hub, Identity)]
+        assert (await browser.get("/dashboard")).status == 200
+
+
+@pytest.mark.parametrize("unverified", [None, "mara@acme.example"])
+async def test_a_suspension_survives_a_new_provider(hub, acme, browser, unverified):
     root = await hub.user("root", admin=True, permissions=("admin",))
     await visit(Browser(hub), acme)
+    if unverified:
+        await set_unverified_address(hub, "mara", unverified)
     await hub.hub.store.transact(suspension.suspend, OPERATOR, "mara", hub.hub.now())
     async with providers.providing() as new:
         sso, new.now = hub.hub.auth.sso, hub.clock.now
