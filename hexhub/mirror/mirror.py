@@ -42,7 +42,7 @@ from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.offline import OfflineRegistry
 from hexhub.mirror.releases.release_status import ReleaseStatuses
 from hexhub.mirror.releases.search import UpstreamSearch
-from hexhub.mirror.releases.tarball_downloads import TarballDownloads
+from hexhub.mirror.releases.tarball_downloads import Lookup, TarballDownloads
 from hexhub.mirror.releases.upstream_licenses import UpstreamLicenses
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
 from hexhub.mirror.signatures.list_entries import ListEntries
@@ -192,7 +192,7 @@ class Mirror:
 
     async def preview_tarball(
         self, name: str, version: str, rules: RuleSet
-    ) -> tuple[Verdict, bool]:
+    ) -> tuple[Verdict, Lookup]:
         """Return the verdict of `tarball` under these rules, and whether it finds the release."""
         return await self._tarballs.preview(name, version, rules)
 

@@ -182,9 +182,12 @@ def key_revoke(
     as_json: bool,
     consent: Consent,
 ) -> None:
-    """Revoke a key."""
+    """Revoke a key by its name, or by its `key:ID` from the logs."""
     owner = _owner(user_name, org)
-    names = [row["name"] for row in options.request("GET", "/keys", query=owner)]
+    rows = options.request("GET", "/keys", query=owner)
+    names = [row["name"] for row in rows]
+    if name.startswith("key:"):
+        name = next((row["name"] for row in rows if row.get("identity") == name), name)
     if name not in names:
         problem = with_suggestions(
             f"{user_name or org} has no key {name}", suggest_keys(name, names)

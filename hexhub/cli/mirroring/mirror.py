@@ -117,6 +117,8 @@ def mirror_add(
     """
     if not packages and not locks and not tools:
         raise Failed("specify a package name or --lock", ExitCode.USAGE)
+    if any("/" in each for each in packages):
+        upstream, packages = _split_upstream(packages, upstream, has_locks=bool(locks))
     if tools and upstream:
         raise Failed(
             "tools come from allowed sources: use --tool without --upstream", ExitCode.USAGE
@@ -235,6 +237,20 @@ def label_results(upstream: str, results: list[dict[str, Any]]) -> list[dict[str
     """Prefix the paths of a named upstream, as its URL on the hub does."""
     prefix = "" if upstream == PUBLIC else f"upstreams/{upstream}/"
     return [row | {"path": prefix + row["path"]} for row in results]
+
+
+def _split_upstream(
+    packages: tuple[str, ...], upstream: str | None, *, has_locks: bool
+) -> tuple[str | None, tuple[str, ...]]:
+    """Treat `REPOSITORY/NAME` like --upstream, unless that changes what another argument selects."""
+    default = upstream or PUBLIC
+    parts = [each.rpartition("/") for each in packages]
+    named = {prefix or default for prefix, _, _ in parts}
+    if len(named | {default} if upstream or has_locks else named) > 1:
+        raise Failed(
+            "the arguments name several repositories: run one command for each", ExitCode.USAGE
+        )
+    return upstream if default in named else named.pop(), tuple(name for _, _, name in parts)
 
 
 def _resolve(options: Options, upstream: str, package: str) -> list[LockedRelease]:

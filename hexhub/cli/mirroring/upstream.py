@@ -170,9 +170,9 @@ def public_key(options: Options, name: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def remove(options: Options, name: str, consent: Consent, as_json: bool) -> None:
-    """Remove an upstream, its key and its cached files."""
+    """Remove an upstream, its key, its rules and its cached files."""
     find(options, name)
-    if consent.confirm(f"the upstream {name} and its cached files", as_json):
+    if consent.confirm(f"the upstream {name}, its deny rules and its cached files", as_json):
         value = _request(options, "DELETE", f"/{quote_segment(name)}", timeout_s=REMOVE_TIMEOUT_S)
         show_removal(value, as_json)
 

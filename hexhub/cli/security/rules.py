@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -11,7 +12,8 @@ import click
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.framework.groups import CommandGroup
-from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.framework.node import Failed, Options, as_json, format_table, print_warnings, show
+from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, similar, with_suggestions
 from hexhub.errors import Malformed
 from hexhub.formats.configuration.rule_names import display_name, format_age, stored_id
 from hexhub.formats.dependencies import lockfile
@@ -206,7 +208,7 @@ def rules_remove(options: Options, rule: str, repository: str | None, as_json: b
     try:
         value = options.request("POST", "/rules/remove", body=body)
     except Failed as error:
-        if error.exit_code != ExitCode.NOT_FOUND:
+        if error.exit_code != ExitCode.NOT_FOUND or str(error).endswith("?"):
             raise
         raise Failed(f"{error}; `hexhub rules list` shows the names", ExitCode.NOT_FOUND) from None
     show(value, as_json, f"Removed rule '{display_name(value['id'])}'{_of(value['repository'])}")
@@ -229,7 +231,11 @@ def rules_explain(options: Options, package: str, version: str, as_json: bool) -
     body = {"repository": repository or "hexpm", "name": name, "version": version}
     value = options.request("POST", "/rules/judge", body=body)
     decided = f" ({value['why']})" if not value["refused"] else ""
-    unknown = "was not found; verdict if it appears: " if value.get("matched") == [] else ""
+    unknown = ""
+    if value.get("lookup") == "not_found":
+        unknown = "was not found; verdict if it appears: "
+    elif value.get("lookup") == "not_cached" and value["suggestions"]:
+        unknown = "is not cached; verdict if it exists: "
     show(value, as_json, f"{package} {version} {unknown}{_verdict(value)}{decided}")
     _warn_if_outdated([value])
 
@@ -300,11 +306,37 @@ def rules_test(
             other.append((each.repository, each.name, each.version, "not from this hub"))
     rows = [(row["repository"], row["name"], row["version"], _verdict(row)) for row in value]
     text = format_table(rows + other, ("REPOSITORY", "PACKAGE", "VERSION", "VERDICT"))
+    for pattern in dict.fromkeys(str(each.get("pattern", "*")) for each in extra):
+        _warn_of_missed_entries(pattern, repository, value)
     show(value, as_json, text)
     _warn_if_outdated(value)
     refused = sum(row["refused"] for row in value)
     if refused:
         raise Failed(f"{refused} of {len(value)} releases would be refused", ExitCode.INVALID)
+
+
+def _warn_of_missed_entries(
+    typed: str, repository: str | None, verdicts: list[dict[str, Any]]
+) -> None:
+    """Warn if a simulated rule misses its target. The likely target's verdict gets the warning."""
+    prefix, _, pattern = typed.rpartition("/")
+    where = prefix or repository or "hexpm"
+    named = [row for row in verdicts if fnmatchcase(row["name"].lower(), pattern.lower())]
+    likely = [row for row in named if row["repository"] != where]
+    problem = "matches nothing in the lock file"
+    if not named:
+        close = similar(pattern, (row["name"] for row in verdicts))
+        likely = [row for row in verdicts if row["name"] in close]
+    elif len(likely) < len(named):
+        if not likely or prefix or repository or not pattern.strip("*"):
+            return
+        problem = f"applies only to {where}"
+    names = [f"{row['repository']}/{row['name']}" for row in likely[:SUGGESTIONS_MAX]]
+    warning = with_suggestions(f"The simulated rule for {where}/{pattern} {problem}.", names)
+    if likely:
+        likely[0].setdefault("warnings", []).append(warning)
+    else:
+        print_warnings({"warnings": [warning]})
 
 
 def identify_releases(options: Options, file: LockFile) -> Sequence[lockfile.LockedRelease]:

@@ -243,7 +243,10 @@ def remove_member(
             ownerships=offboarding.remaining_ownerships(tx, user.username, name)
         )
     if _has_one_member(tx, name, user.username):
-        raise InvalidAsText("cannot remove last member")
+        # Released clients get this status for a non-member too.
+        raise InvalidAsText(
+            "cannot remove last member" if member else f"{user.username} is not a member of {name}"
+        )
     if member is None:
         return _report_non_member(tx, name, who)
     if is_only_administrator(tx, member):
@@ -285,7 +288,11 @@ def _remove_manual_role(
     """Remove the manual role and keep the group-based one. Raises Invalid if there is none."""
     name, before = organization.name, member.role
     if memberships.manual_role(tx, name, user.username) is None:
-        raise InvalidAsText(BY_GROUP)
+        # The next sign-in or reconciliation would derive the role again from the stored groups.
+        raise InvalidAsText(
+            f"{BY_GROUP}. To end the user's access now, a hub administrator can run "
+            f"`hexhub user suspend {user.username}`"
+        )
     if is_only_administrator(tx, member) and not _admin_by_group(tx, member):
         raise InvalidAsText("cannot remove last admin member")
     effective = memberships.set_manual_role(tx, name, user.username, None)

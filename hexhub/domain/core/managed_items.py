@@ -26,5 +26,10 @@ def restore_warning(item: str) -> str:
     return f"hub.yaml manages {item}. Delete that entry, or the next apply restores it."
 
 
+def removal_warnings(view: View, kind: str, name: tuple[str, ...]) -> list[str]:
+    """Return a warning if the next apply would restore a removed item."""
+    return [restore_warning(f"this {kind}")] if get_managed(view, kind, name) else []
+
+
 def _id(kind: str, name: tuple[str, ...]) -> str:
     return hashlib.sha256("\0".join((kind, *name)).encode()).hexdigest()

@@ -302,7 +302,11 @@ def split_id(id: str, repository: str | None) -> tuple[str, str]:
 def suggest(view: View, id: str) -> list[str]:
     """Name the rules of any repository that resemble an ID. This reads every rule."""
     rules, id = list_all(view), rule_names.stored_id(id)
-    likely = [id, *typed_names.similar(id, (rule.id for rule in rules))]
+    # The shared first word would make any two short rules similar.
+    rest = id.partition(" ")[2]
+    close = {rest, *typed_names.similar(rest, (rule.id.partition(" ")[2] for rule in rules))}
+    candidates = (rule.id for rule in rules if not rest or rule.id.partition(" ")[2] in close)
+    likely = [id, *typed_names.similar(id, candidates)]
     found = [rule for each in likely for rule in rules if rule.id == each]
     return [
         f"'{rule_names.display_name(rule.id)}' of {rule.repository}"
@@ -333,8 +337,7 @@ def remove(
         raise NotFound(f"{repository[:100]} has no rule '{rule_names.display_name(id[:300])}'")
     tx.delete(rule)
     audit.record(tx, origin, "rule.remove", _audit_params(rule), now)
-    is_managed = managed_items.get_managed(tx, "rule", (repository, rule.id))
-    return [managed_items.restore_warning("this rule")] if is_managed else []
+    return managed_items.removal_warnings(tx, "rule", (repository, rule.id))
 
 
 def _audit_params(rule: Rule) -> dict[str, Any]:

@@ -19,12 +19,12 @@ from hexhub.domain.accounts import effective_credentials, permissions
 from hexhub.domain.accounts.job_publishers import PROJECT
 from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import owners, publishing_rules
-from hexhub.domain.core import audit, audit_params, cluster_version, validation
+from hexhub.domain.core import audit, audit_params, cluster_version, managed_items, validation
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.projects import projects
-from hexhub.domain.trusted_publishing import ci_claims, issuers, job_scopes
+from hexhub.domain.trusted_publishing import ci_claims, config_values, issuers, job_scopes
 from hexhub.domain.trusted_publishing.ci_claims import ExpectedClaims
 from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
 from hexhub.schema import (
@@ -146,8 +146,8 @@ def add(
 
 def remove(
     tx: Transaction, origin: Origin, repository: str, package: str, id: str, now: datetime
-) -> None:
-    """Remove a publisher and withdraw its permissions from running jobs. Raises NotFound."""
+) -> list[str]:
+    """Remove a publisher and its running jobs' permissions. Returns warnings. Raises NotFound."""
     if not origin.operator:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
     row = tx.get(Publisher, repository, package, id)
@@ -155,6 +155,7 @@ def remove(
         raise NotFound(f"no publisher {id} of {package}")
     job_keys.delete_publishers(tx, [row], now)
     _audit(tx, origin, "publisher.remove", row, now)
+    return managed_items.removal_warnings(tx, "publisher", config_values.name_of(row))
 
 
 def delete_all(tx: Transaction, repository: str, package: str, now: datetime) -> None:

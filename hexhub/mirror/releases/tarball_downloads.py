@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
+from enum import StrEnum, auto
 
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.release_rules import RuleSet, Verdict
@@ -17,6 +18,16 @@ from hexhub.mirror.releases import offline
 from hexhub.mirror.releases.release_status import ReleaseStatuses
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
 from hexhub.schema import PUBLIC
+
+
+class Lookup(StrEnum):
+    """Whether a preview found its release. The values appear in JSON."""
+
+    FOUND = auto()
+    NOT_FOUND = auto()
+    NOT_CACHED = auto()
+    """The upstream was not queried."""
+    UNAVAILABLE = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,17 +94,29 @@ class TarballDownloads:
             return None
         return (await self._verdicts.require_allowed(release.known, release.version)).until
 
-    async def preview(self, name: str, version: str, rules: RuleSet) -> tuple[Verdict, bool]:
-        """Take a download's steps up to its verdict. Also returns whether the release was found."""
+    async def preview(self, name: str, version: str, rules: RuleSet) -> tuple[Verdict, Lookup]:
+        """Take a download's steps up to its verdict.
+
+        A typed name may be private, so it is sent upstream only if the verdict depends on that.
+        """
+        needs_facts = rules.decisive(name, version) is None and bool(rules.automatic(name))
+        known, lookup = None, Lookup.FOUND
         try:
-            release = await self.resolve(name, version, rules)
-            if release.is_deferred:
-                release = await self.package_with(name, version)
-            known, is_found = release.known, True
-        except HubError:  # a rule may precede its release
-            known, is_found = await self._releases.cached_package(name), False
-        found = await self._verdicts.of_release(known, version, rules=rules, download=is_found)
-        return found.verdict, is_found
+            self._names.require_public(name)
+            if needs_facts:
+                known = (await self.resolve(name, version, rules)).known
+        except NotFound:  # a rule may precede its release
+            lookup = Lookup.NOT_FOUND
+        except HubError:
+            lookup = Lookup.UNAVAILABLE
+        is_resolved = known is not None
+        known = known or await self._releases.cached_package(name)
+        if lookup is Lookup.FOUND and not (
+            version in known.releases or self._index.get(_path(name, version))
+        ):
+            lookup = Lookup.NOT_CACHED
+        found = await self._verdicts.of_release(known, version, rules=rules, download=is_resolved)
+        return found.verdict, lookup
 
     async def fetch(self, release: ResolvedRelease, until: datetime | None) -> CacheResult:
         """Return the tarball, which is fresh for as long as its verdict holds.

@@ -16,7 +16,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import Membership, Organization
 from hexhub.sites.api import access, render, user_details
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared.configuration.hub_config import member_warnings
+from hexhub.sites.shared.configuration.hub_config import member_warnings, role_warnings
 
 routes = Routes(api)
 
@@ -117,6 +117,8 @@ async def set_role(call: Call) -> StreamResponse:
     if member.role != role:
         advice = group_advice.still_has_role(member.username, member.role)
         call.message = responses.quoted_message(advice)
+    for warning in await role_warnings(call.hub, member):
+        responses.prepend_message(call, warning.rstrip("."))
     with call.hub.store.view() as view:
         return _member(call, view, name, member.username)
 

@@ -20,6 +20,7 @@ from hexhub.domain.accounts import (
 from hexhub.domain.accounts.missing_admins import HUB
 from hexhub.domain.auth import keys
 from hexhub.domain.core import validation
+from hexhub.domain.core.credential_sources import identity_of_key
 from hexhub.domain.sso import managed_accounts
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
@@ -36,7 +37,7 @@ routes = Routes(operator_pipeline)
 
 USER = """{username: str, email: str|null, email_verified: bool, admin: bool,
     disabled: bool, suspended_by: [str], password: bool, created_at: time}"""
-KEY = """{name: str, permissions: [str], made_by=created_by: str|null,
+KEY = """{name: str, identity: str, permissions: [str], made_by=created_by: str|null,
     revoke_at: time|null, created_at: time, used_at: time|null}"""
 RequestedPermission = dict[Literal["domain", "resource"], str | None]
 
@@ -186,6 +187,7 @@ def _key(view: View, key: Key) -> dict[str, object]:
     use = view.get(KeyUse, key.lookup)
     return {
         "name": key.name,
+        "identity": identity_of_key(key),
         "permissions": [
             f"{p.domain}:{p.resource}" if p.resource else p.domain for p in key.permissions
         ],

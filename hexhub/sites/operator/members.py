@@ -15,7 +15,7 @@ from hexhub.sites.operator.access_review import GRANT, OWNERSHIP
 from hexhub.sites.operator.paging import list_response, table_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared.configuration.hub_config import member_warnings
+from hexhub.sites.shared.configuration.hub_config import member_warnings, role_warnings
 
 routes = Routes(operator_pipeline)
 
@@ -67,7 +67,7 @@ async def add(call: Call, *, name: str, role: str | None) -> object:
 
 
 @routes.post(MEMBERS + "/{who}", allow=WRITE)
-@Spec(returns=MEMBER)
+@Spec(returns=(MEMBER, "{warnings: [str]}"))
 async def set_role(call: Call, *, role: str) -> object:
     """Change a role."""
     row = await call.hub.store.transact(
@@ -78,7 +78,7 @@ async def set_role(call: Call, *, role: str) -> object:
         role,
         call.now,
     )
-    return _shown(row)
+    return {**_shown(row), "warnings": await role_warnings(call.hub, row)}
 
 
 @routes.delete(MEMBERS + "/{who}", allow=WRITE)

@@ -81,13 +81,13 @@ async def add(call: Call) -> object:
 @routes.get("/rules/review", allow=READ)
 @Spec(returns=[(RULE, "{suggestions: [str], warnings: [str]}")], paginated=True)
 async def review(call: Call) -> StreamResponse:
-    """List the rules that match nothing, although the hub knows a likely target."""
+    """List the rules that miss a likely target."""
     rules = await table_scans.read_in_thread(call.hub.store, release_rules.list_all)
     found = zip(rules, await rule_effects.review(call.hub, rules), strict=True)
     rows = [
         _rule_json(rule) | {"suggestions": match.suggestions, "warnings": match.warnings}
         for rule, match in found
-        if match.suggestions
+        if rule_effects.is_probable_mistake(call.hub, rule, match)
     ]
     return list_response(call, rows)
 
@@ -121,7 +121,8 @@ async def identify_releases(call: Call, *, file: Query[str | None]) -> object:
 @Spec(
     returns=(
         """{repository: str, name: str, version: str, refused: bool, rule: str|null,
-    why=reason: str, until: time|null, removed: bool, signature_failure: str|null}""",
+    why=reason: str, until: time|null, removed: bool, signature_failure: str|null,
+    lookup: str|null}""",
         MATCH,
     ),
     may_be_empty=("repository",),
@@ -137,15 +138,16 @@ async def evaluate(
     """Evaluate a release against the stored rules and the simulated rules in `extra`.
 
     Without `extra`, `matched` names the release, or `warnings` state that it is unknown.
+    `lookup` is then `found`, `not_found`, `not_cached` or `unavailable`.
     """
     repository, name = split_package(name, repository)
     hub, repository = call.hub, repository or PUBLIC
     if extra is None:
-        verdict, match = await rule_verdicts.explain(
+        verdict, match, lookup = await rule_verdicts.explain(
             hub, viewers.UNRESTRICTED, repository, name, version
         )
     else:  # the names come from a lock file
-        more, match = [_build_rule(call, each) for each in extra], Match()
+        more, match, lookup = [_build_rule(call, each) for each in extra], Match(), None
         verdict = await rule_verdicts.evaluate_release(hub, repository, name, version, more)
     failure = None
     if (mirror := call.hub.upstreams.mirror(repository)) is not None:
@@ -161,4 +163,5 @@ async def evaluate(
         "until": verdict.until,
         "removed": await rule_verdicts.removed_upstream(call.hub, repository, name, version),
         "signature_failure": failure,
+        "lookup": lookup,
     } | asdict(match)

@@ -99,11 +99,11 @@ async def add_publisher(call: Call) -> object:
 
 
 @routes.delete("/publishers/{repository}/{package}/{id}", allow=WRITE)
-@Spec(returns="{id: str}")
+@Spec(returns="{id: str, warnings: [str]}")
 async def remove_publisher(call: Call) -> object:
     """Remove a publisher."""
     path = call.path
-    await call.hub.store.transact(
+    warnings = await call.hub.store.transact(
         publishers.remove,
         operator_origin(call),
         path["repository"],
@@ -111,7 +111,7 @@ async def remove_publisher(call: Call) -> object:
         path["id"],
         call.now,
     )
-    return {"id": path["id"]}
+    return {"id": path["id"], "warnings": warnings}
 
 
 @routes.post("/publishers/{repository}/{package}/only", allow=WRITE)

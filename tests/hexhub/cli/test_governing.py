@@ -48,6 +48,8 @@ async def test_members_come_change_and_go(node: Node, mara: Person) -> None:
 
     last = await node("org", "member", "remove", "forest", "mara")
     assert (last.code, last.err) == (RULE, "hexhub: cannot remove last member\n")
+    former = await node("org", "member", "remove", "forest", "olaf")
+    assert (former.code, former.err) == (RULE, "hexhub: olaf is not a member of forest\n")
     assert (await node("org", "member", "list", "nowhere")).code == NOT_FOUND
 
 

@@ -10,6 +10,7 @@ import pytest
 from hexhub.cli.doctor import check_rules
 from hexhub.cli.framework.node import Options
 from hexhub.domain.core import cluster_version
+from hexhub.errors import Unavailable
 from hexhub.mirror.cache import cache_index
 from hexhub.sites.operator import mirror as mirror_routes
 from tests.hexhub.browser import Browser
@@ -216,3 +217,102 @@ async def test_an_eviction_can_exceed_the_write_buffer(scene, monkeypatch):
     monkeypatch.setattr(mirror_routes, "EVICTED_AT_ONCE", 1)
     assert len(await value(scene, "mirror evict jason")) == 2
     assert (await scene.node("mirror", "show", "jason")).code == 3
+
+
+async def test_doctor_lists_a_missed_namesake_until_it_has_a_rule(scene):
+    async def findings():
+        options = Options(str(scene.node.data_dir), None, hub="")
+        return await asyncio.to_thread(lambda: [each.message for each in check_rules(options)])
+
+    await scene.run("package allow acme/jason")
+    for target in ("acme/jason", "acme/acme_core"):
+        assert (await scene.publish(target)).status == 201
+    await apply(scene, {"rules": ["deny jason", "deny acme_*", "deny oban_*"]})
+    assert [each.split()[-1] for each in await findings()] == ["acme/jason?", "oban/oban_pro?"]
+    await scene.run("rules deny acme/jason")
+    await scene.run("rules remove 'deny oban_*'")
+    assert await findings() == []
+
+
+async def test_a_vendor_block_names_the_clients_caches(scene):
+    explain = "rules explain oban/oban_pro 1.0.0"
+    assert (await scene.run(explain)).err == ""
+    for line in ("rules deny oban/oban_pro", explain):
+        assert "install cached copies. Exclude the version" in (await scene.run(line)).err
+    assert (await value(scene, "rules deny jason"))["warnings"] == []
+    assert "its deny rules" in (await scene.run("upstream remove oban --dry-run")).out
+
+
+async def test_a_name_is_sent_upstream_only_if_its_verdict_depends_on_that(scene, monkeypatch):
+    lock, explain = scene.folder / "rebar.lock", "rules explain secret 1.0.0"
+    lock.write_text('[{<<"secret">>,{pkg,<<"secret">>,<<"1.0.0">>},0}].')
+    for rule in ("list", "cooldown 7d --package jason", "deny secret", "cooldown 7d"):
+        await scene.run(f"rules {rule}")
+        assert "secret 1.0.0 is not cached" in (await scene.run(explain)).err
+        assert "secret" in (await scene.node("rules", "test", "--lock", str(lock))).out
+        assert scene.public.count("/packages/secret") == 0
+    await scene.run("rules remove 'deny secret'")
+    assert "was not found" in (await scene.run(explain)).out
+
+    async def fail(*args, **more):
+        raise Unavailable("outage")
+
+    monkeypatch.setattr(scene.hub.hub.mirror.releases, "package", fail)
+    output = await scene.run(explain)
+    assert ("not found" in output.out, "upstream is unavailable" in output.err) == (False, True)
+
+
+async def test_a_rule_for_an_uncached_package_does_not_claim_a_miss(scene):
+    await scene.run("mirror add jason")
+    await scene.run("mirror evict jason")
+    output = await scene.run("rules deny jason --version 1.0.0")
+    assert "applies to hexpm/jason, which is not cached" in output.err
+    assert await scene.fetch("hexpm/jason") == 403
+
+
+@pytest.mark.parametrize("is_managed", [True, False])
+async def test_withdrawing_a_managed_grant_names_the_file(scene, is_managed):
+    await scene.run("org member role acme olaf admin")
+    await scene.run("sso map developers acme:read")
+    await scene.run("package allow acme/jason")
+    added = await value(scene, "publisher add acme/billing --claim repository=a/b --workflow a.yml")
+    if is_managed:
+        await apply(scene, await value(scene, "export"))
+    for line in (
+        f"publisher remove acme/billing {added['id']}",
+        "org member role acme olaf read",
+        "sso remove developers",
+        "package disallow acme/jason",
+        "upstream remove oban --yes",
+    ):
+        assert ("hub.yaml manages" in (await scene.run(line)).err) == is_managed, line
+
+
+async def test_the_rule_forms_name_an_unknown_repository(scene):
+    browser = await browser_of(scene, "root", admin=True)
+    for page in (
+        await browser.send("/admin/rules", "/admin/rules/new", kind="deny", pattern="acm/core"),
+        await browser.get("/admin/rules?name=acm/core&version=1.0.0"),
+    ):
+        assert (page.status, "there is no repository acm" in page.text) == (422, True)
+
+
+async def test_removing_an_unknown_rule_suggests_only_a_similar_one(scene):
+    await scene.run("rules deny own")
+    assert "Did you mean" not in (await scene.node("rules", "remove", "deny jason")).err
+    assert (await scene.node("rules", "remove", "deny Own")).err.endswith("'deny own' of hexpm?\n")
+
+
+async def test_a_key_is_revoked_by_its_identity(scene):
+    identity = re.search(r"key:\w+", (await scene.run("downloads --key deploy")).out)[0]
+    assert (await scene.node("key", "revoke", identity, "--org", "zenith")).code == 3
+    await scene.run(f"key revoke {identity} --org acme")
+    assert await scene.fetch("acme/billing", scene.people["deploy"]) == 404
+    assert await scene.fetch("acme/billing", scene.people["ci"]) == 200
+
+
+async def test_a_prefetch_accepts_a_vendors_package(scene):
+    await scene.run("mirror evict oban/oban_pro")
+    await scene.run("mirror add oban/oban_pro")
+    assert "tarballs/oban_pro-1.0.0" in (await scene.run("mirror show oban/oban_pro")).out
+    assert (await scene.node("mirror", "add", "oban/oban_pro", "jason")).code == 2

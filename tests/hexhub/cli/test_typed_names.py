@@ -58,7 +58,8 @@ class Scene:
             world.mara,
             world.folder,
         )
-        self.people, self.patches = {}, count()
+        self.public = world.public
+        self.people, self.patches, self.locked = {}, count(), []
 
     async def run(self, line):
         output = await self.node(*shlex.split(line))
@@ -130,6 +131,19 @@ async def is_explained(scene, target, output):
     return ("1.0.0 refused by" if is_blocked else "1.0.0 passes") in output
 
 
+async def write_lock(scene, target):
+    repository, name = target.split("/")
+    source = repository if repository in ("hexpm", "oban") else f"hexpm:{repository}"
+    scene.locked.append(
+        f'"{name}": {{:hex, :{name}, "1.0.0", "{"0" * 64}", [:mix], [], "{source}"}},\n'
+    )
+    (scene.folder / "mix.lock").write_text("%{\n" + "".join(scene.locked) + "}\n")
+
+
+async def is_refused_in_table(scene, target, output):
+    return f"{target.replace('/', ' ')} 1.0.0 refused" in " ".join(output.split())
+
+
 async def cannot_publish(scene, target, output):
     return (await scene.publish(target, f"2.0.{next(scene.patches)}")).status != 201
 
@@ -195,6 +209,11 @@ class Case:
     prepare: str | Callable = ""
     """A command or a function that runs for each target."""
 
+    def words(self, typed, folder):
+        (folder / "hub.yaml").write_text(f"rules: [deny {typed}]")
+        files = {"FILE": f"{folder}/hub.yaml", "LOCK": f"{folder}/mix.lock"}
+        return [files.get(word, word) for word in shlex.split(self.line.format(typed))]
+
     @property
     def command(self):
         return max((words for words in ALL if self.line.startswith(f"{words} ")), key=len)
@@ -221,6 +240,13 @@ CASES = [
         "rules remove 'deny {}'", "POST /rules/remove", MIRRORED + HOSTED, SERVED, "rules deny {}"
     ),
     Case("rules explain {} 1.0.0", "POST /rules/judge", PACKAGES, is_explained, "rules deny {}"),
+    Case(
+        "rules test --lock LOCK --deny {}",
+        "POST /rules/judge",
+        MIRRORED + HOSTED,
+        is_refused_in_table,
+        write_lock,
+    ),
     # An apply reports only changes, and `hexpm/billing` repeats the rule for `billing`.
     Case("apply -f FILE", "PUT /setup", (*MIRRORED, *HOSTED[:2], *HOSTED[3:]), BLOCKED),
     Case("downloads --package {}", "GET /downloads", PACKAGES, prints("{} 1.0.0")),
@@ -472,7 +498,7 @@ def test_every_command_that_takes_a_name_is_listed():
         words
         for words, command in ALL.items()
         for each in command.params
-        if isinstance(each, click.Argument) or {"--package", "--key"} & set(each.opts)
+        if isinstance(each, click.Argument) or {"--package", "--key", "--deny"} & set(each.opts)
     }
     listed = {each.strip() for text in OTHER_COMMANDS.values() for each in text.split(",")}
     listed |= {case.command for case in CASES} | {line.rpartition(" ")[0] for line in REFUSING}
@@ -509,7 +535,7 @@ async def test_the_effect_holds_or_the_output_says_that_it_does_not(scene, case,
         elif case.prepare:
             await scene.run(case.prepare.format(target))
         assert not await case.has_effect(scene, target, ""), f"{target} before the command"
-    requests, send, file = [], Options.open, scene.folder / "hub.yaml"
+    requests, send = [], Options.open
 
     def recording(options, method, path, **more):
         requests.append(f"{method} {path}")
@@ -517,8 +543,7 @@ async def test_the_effect_holds_or_the_output_says_that_it_does_not(scene, case,
 
     monkeypatch.setattr(Options, "open", recording)
     for typed, target in case.names:
-        file.write_text(f"rules: [deny {typed}]")
-        output = await scene.node(*shlex.split(case.line.format(typed).replace("FILE", str(file))))
+        output = await scene.node(*case.words(typed, scene.folder))
         if not (has_effect := await case.has_effect(scene, target, output.out)):
             assert is_reported(output), (typed, output)
             assert output.code or not output.err or target in output.err, (typed, output)
@@ -528,3 +553,17 @@ async def test_the_effect_holds_or_the_output_says_that_it_does_not(scene, case,
 
 async def test_an_unknown_name_is_not_an_empty_result(scene):
     assert [line for line in REFUSING if not is_reported(await scene.node(*line.split()))] == []
+
+
+@pytest.mark.parametrize(
+    "case",
+    [case for case in CASES if case.line.startswith(("rules deny {}", "rules explain", "apply"))],
+    ids=lambda case: case.line,
+)
+async def test_a_public_namesake_does_not_hide_a_missed_target(scene, case):
+    await scene.run("package allow acme/jason")
+    assert (await scene.publish("acme/jason")).status == 201
+    for typed in ("jason", "Jason" if case.command == "rules explain" else "jas*"):
+        output = await scene.node(*case.words(typed, scene.folder))
+        assert await scene.fetch("acme/jason") == 200
+        assert "acme/jason" in output.err, (typed, output)

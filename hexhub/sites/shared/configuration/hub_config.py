@@ -13,7 +13,7 @@ import structlog
 
 from cluster import ClusterError, TooLarge, Transaction
 from hexhub.derived import table_scans
-from hexhub.domain.core import encryption, validation
+from hexhub.domain.core import encryption, managed_items, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import (
     batches,
@@ -23,7 +23,7 @@ from hexhub.domain.hub_config import (
     member_entries,
     table_exports,
 )
-from hexhub.domain.hub_config.config_items import ALLOWED_NAME, Name, Parts
+from hexhub.domain.hub_config.config_items import ALLOWED_NAME, GROUP, Name, Parts
 from hexhub.domain.hub_config.hub_config import PlanRollback, TooManyChanges
 from hexhub.domain.hub_config.steps import Change, Step
 from hexhub.domain.operations.batches import Started
@@ -33,7 +33,7 @@ from hexhub.formats.configuration.hub_config_file import HubFile
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.schema import AllowedName, ApplyStep, ReservedName, SetUpPart
+from hexhub.schema import AllowedName, ApplyStep, GroupMapping, Membership, ReservedName, SetUpPart
 from hexhub.sites.shared.configuration import name_changes, rule_effects
 from hexhub.sites.shared.configuration.webhooks import WebhookCipher
 from hexhub.task_runner import Task
@@ -118,6 +118,26 @@ async def member_warnings(hub: Hub, organization: str, who: str) -> list[str]:
     return await table_scans.read_in_thread(
         hub.store, member_entries.restore_warnings, organization, who
     )
+
+
+async def role_warnings(hub: Hub, member: Membership) -> list[str]:
+    """Return a warning if the next apply would replace a changed role."""
+    if not await member_warnings(hub, member.organization, member.username):
+        return []
+    item = f"the role of {member.username} in {member.organization}"
+    return [f"hub.yaml manages {item}. Change that entry too, or the next apply restores its role."]
+
+
+def removal_warnings(hub: Hub, kind: str, *name: str) -> list[str]:
+    """Return a warning if the next apply would restore a removed item."""
+    with hub.store.view() as view:
+        return managed_items.removal_warnings(view, kind, name)
+
+
+def mapping_warnings(hub: Hub, removed: Iterable[GroupMapping]) -> list[str]:
+    """Return one warning if the next apply would restore any mapping of a group."""
+    found = (removal_warnings(hub, GROUP, row.group, row.organization) for row in removed)
+    return next(filter(None, found), [])
 
 
 async def export_config(hub: Hub) -> HubFile:

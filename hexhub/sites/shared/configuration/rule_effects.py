@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from fnmatch import fnmatchcase
 
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
@@ -23,9 +24,7 @@ PACKAGES_MAX = 200
 async def describe(hub: Hub, rule: Rule) -> Match:
     """Return the known releases that a new rule blocks or, for an `allow` rule, allows."""
     (found,) = await _resolve(hub, [rule])
-    match, targets = await _check(hub, rule, found), _governed(found)
-    if targets and found.suggestions and rule.repository == PUBLIC and "*" not in rule.pattern:
-        match.warn(f"{_title(rule)} applies only to {targets[0]}", found.suggestions)
+    match, targets = await _check(hub, rule, found, ()), _governed(found)
     overridden: list[str] = []
     for target in targets[:PACKAGES_MAX]:
         versions = await _selected_versions(hub, rule, target)
@@ -47,7 +46,28 @@ async def describe(hub: Hub, rule: Rule) -> Match:
 async def review(hub: Hub, rules: Sequence[Rule]) -> list[Match]:
     """Return the warnings about each rule's name and versions. The rules need not be stored."""
     resolved = await _resolve(hub, rules) if rules else []
-    return [await _check(hub, rule, found) for rule, found in zip(rules, resolved, strict=True)]
+    return [
+        await _check(hub, rule, found, rules) for rule, found in zip(rules, resolved, strict=True)
+    ]
+
+
+def is_probable_mistake(hub: Hub, rule: Rule, match: Match) -> bool:
+    """Whether a rule misses a likely target. `deny acme_*` deliberately spares acme's packages."""
+    if rule.repository == PUBLIC and rule.kind == "deny" and rule.pattern.endswith("*"):
+        prefix = rule.pattern.rstrip("_*")
+        if hub.upstreams.mirror(prefix) is None:
+            return any(not each.startswith(f"{prefix}/") for each in match.suggestions)
+    return bool(match.suggestions)
+
+
+def warn_of_client_caches(hub: Hub, match: Match, rule: Rule) -> None:
+    """Warn if a rule cannot remove a release from the registry, because a vendor signs that."""
+    if hub.upstreams.get(rule.repository) is not None:
+        match.warn(
+            "The vendor's signed registry still lists blocked releases, so clients still select "
+            "them and install cached copies. Exclude the version in each project, delete the "
+            "clients' package caches, and run `hexhub check mix.lock --fail high` in CI"
+        )
 
 
 def warn_of_older_members(hub: Hub, match: Match, rule: Rule, name: str) -> None:
@@ -79,9 +99,28 @@ def _governed(found: Resolution) -> list[Target]:
     return [each for each in found.matched if each.is_mirrored or each.repository != PUBLIC]
 
 
-async def _check(hub: Hub, rule: Rule, found: Resolution) -> Match:
+def _needs_own_rule(hub: Hub, rule: Rule, namesake: Target, planned: Sequence[Rule]) -> bool:
+    """Whether a package in another repository could have such a rule, and has none."""
+    where = namesake.repository
+    if where == PUBLIC or (namesake.is_mirrored and rule.kind != "deny"):
+        return False
+    own = [each for each in planned if each.repository == where]
+    own += hub.registry.filtered.rules.for_repository(where).rules
+    if release_rules.is_grant(rule) and not own:
+        return False
+    return not any(
+        each.kind == rule.kind
+        and each.requirement in (None, rule.requirement)
+        and fnmatchcase(namesake.name.lower(), each.pattern.lower())
+        for each in own
+    )
+
+
+async def _check(hub: Hub, rule: Rule, found: Resolution, planned: Sequence[Rule]) -> Match:
     await asyncio.sleep(0)
     match, targets = Match(), _governed(found)
+    if targets or not found.suggestions:
+        warn_of_client_caches(hub, match, rule)
     if not rule.pattern.strip("*"):
         return match
     if not found.matched:
@@ -103,9 +142,17 @@ async def _check(hub: Hub, rule: Rule, found: Resolution) -> Match:
         ):
             versions = await _known_versions(hub, target)
             close = await asyncio.to_thread(suggest_versions, rule.requirement, versions)
-            match.warn(
-                f"{_title(rule)} matches no known release", [f"{target} {each}" for each in close]
-            )
+            problem = "matches no known release"
+            if target.is_mirrored and not versions:
+                problem = f"applies to {target}, which is not cached, so the version is unconfirmed"
+            match.warn(f"{_title(rule)} {problem}", [f"{target} {each}" for each in close])
+        if rule.repository == PUBLIC and (
+            missed := [
+                each for each in found.suggestions if _needs_own_rule(hub, rule, each, planned)
+            ]
+        ):
+            names = abbreviate([str(each) for each in targets])
+            match.warn(f"{_title(rule)} applies only to {names}", missed)
     return match
 
 

@@ -13,12 +13,19 @@ from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import RuleSet, Verdict
+from hexhub.formats.repository.resource_path import NAME_MAX
 from hexhub.hub import Hub
-from hexhub.schema import Rule
+from hexhub.mirror.releases.tarball_downloads import Lookup
+from hexhub.schema import PUBLIC, Rule
 from hexhub.sites.shared.catalog import typed_packages
 from hexhub.sites.shared.configuration import rule_effects
 
 REMOVED = "the upstream removed it, and only a cached tarball is kept for lock files"
+UNCONFIRMED = {
+    Lookup.NOT_FOUND: "was not found",
+    Lookup.NOT_CACHED: "is not cached, so the hub has not confirmed that it exists",
+    Lookup.UNAVAILABLE: "was evaluated with cached data, because the upstream is unavailable",
+}
 
 
 async def evaluate_release(
@@ -33,26 +40,34 @@ async def evaluate_release(
 
 async def explain(
     hub: Hub, viewer: Viewer, repository: str, name: str, version: str
-) -> tuple[Verdict, Match]:
+) -> tuple[Verdict, Match, Lookup]:
     """Like `evaluate_release` for a typed name, which may not be that of any release."""
-    verdict, is_found = await _preview_download(hub, repository, name, version, ())
-    if is_found is None:
+    verdict, lookup = await _preview_download(hub, repository, name, version, ())
+    if lookup is None:
         with hub.store.view() as view:
-            is_found = bool(packages.get_visible_release(view, viewer, repository, name, version))
-    if is_found:
-        match = Match([f"{repository}/{name} {version}"])
-        if verdict.refused and verdict.rule is not None:
-            rule_effects.warn_of_older_members(hub, match, verdict.rule, name)
-        return verdict, match
-    match = await typed_packages.check(hub, viewer, repository, name, version, Intent.EXACT)
-    if not match.warnings:
-        match.warn("The upstream did not confirm this release, so the verdict uses cached data")
-    return verdict, match
+            release = packages.get_visible_release(view, viewer, repository, name, version)
+        lookup = Lookup.FOUND if release else Lookup.NOT_FOUND
+    title = f"{repository}/{name[:NAME_MAX]} {version[:NAME_MAX]}"
+    if lookup is Lookup.FOUND:
+        match = Match([title])
+        if repository == PUBLIC:  # the default, so the repository may have been omitted
+            (found,) = await typed_packages.resolve_all(hub, viewer, [(PUBLIC, name, Intent.EXACT)])
+            if found.matched and found.suggestions:
+                match.warn(f"This verdict applies only to {title}", found.suggestions)
+    else:
+        match = await typed_packages.check(hub, viewer, repository, name, version, Intent.EXACT)
+        if lookup is not Lookup.NOT_FOUND or not match.warnings:
+            likely, match = match.suggestions, Match()
+            match.warn(f"{title} {UNCONFIRMED[lookup]}", likely)
+    if verdict.refused and verdict.rule is not None and lookup is not Lookup.NOT_FOUND:
+        rule_effects.warn_of_older_members(hub, match, verdict.rule, name)
+        rule_effects.warn_of_client_caches(hub, match, verdict.rule)
+    return verdict, match, lookup
 
 
 async def _preview_download(
     hub: Hub, repository: str, name: str, version: str, extra: Iterable[Rule]
-) -> tuple[Verdict, bool | None]:
+) -> tuple[Verdict, Lookup | None]:
     """Return a download's verdict and, unless the name is hosted, whether the mirror finds it."""
     with hub.store.view() as view:
         release_rules.require_repository(view, repository)
@@ -61,10 +76,10 @@ async def _preview_download(
     rules = RuleSet([*filtered.rules.for_repository(repository).rules, *more])
     if mirror is None or mirror.names.source(name) is PackageSource.HOSTED:
         return filtered.verdict(repository, name, version, rules), None
-    verdict, is_found = await mirror.preview_tarball(name, version, rules)
+    verdict, lookup = await mirror.preview_tarball(name, version, rules)
     if await removed_upstream(hub, repository, name, version):
         verdict = replace(verdict, why=f"{verdict.why}; {REMOVED}")
-    return verdict, is_found
+    return verdict, lookup
 
 
 async def removed_upstream(hub: Hub, repository: str, name: str, version: str) -> bool:

@@ -14,7 +14,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, Package, User
 from hexhub.sites.shared.accounts import account_emails
-from hexhub.sites.shared.configuration.hub_config import member_warnings
+from hexhub.sites.shared.configuration.hub_config import member_warnings, role_warnings
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import api_key_forms, form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -235,6 +235,8 @@ async def put_member(call: Call) -> StreamResponse:
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
                 return _render_organizations(call, error_message=advice)
+            if managed := await role_warnings(call.hub, member):
+                return pages.redirect("/admin/organizations", warnings=managed)
         else:
             await store.transact(organizations.add_member, origin, name, who, role, now)
     except Invalid as error:

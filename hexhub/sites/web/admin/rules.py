@@ -9,7 +9,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.domain.accounts import viewers
 from hexhub.domain.core.typed_names import Match, abbreviate, split_package
 from hexhub.domain.rules import license_rules, release_rules
-from hexhub.errors import Invalid
+from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, NamedUpstream, Organization, Package, Rule
@@ -39,10 +39,15 @@ async def show(call: Call) -> StreamResponse:
     name, version = (str(call.query.get(each, "")).strip() for each in ("name", "version"))
     if not (name and version):
         return _rules(call, name=name, version=version)
-    where, package = split_package(name, _chosen(str(call.query.get("repository", ""))))
-    verdict, match = await rule_verdicts.explain(
-        call.hub, viewers.UNRESTRICTED, where or PUBLIC, package, version
-    )
+    try:
+        where, package = split_package(name, _chosen(str(call.query.get("repository", ""))))
+        verdict, match, _ = await rule_verdicts.explain(
+            call.hub, viewers.UNRESTRICTED, where or PUBLIC, package, version
+        )
+    except (Invalid, NotFound) as error:
+        problem = form_errors.format_error(error.errors) if isinstance(error, Invalid) else error
+        match = Match(warnings=[f"The release was not tested: {problem}"])
+        return _rules(call, status=422, name=name, version=version, match=match)
     return _rules(call, name=name, version=version, verdict=verdict, match=match)
 
 
@@ -108,7 +113,10 @@ async def add_rule(call: Call) -> StreamResponse:
         )
     if rule.kind == "deny" and not rule.pattern.strip("*") and "sure" not in call.body:
         return _rules(call, status=422, blocks=await _in_use(call, rule.repository))
-    await call.hub.store.transact(release_rules.add, call.origin, rule)
+    try:
+        await call.hub.store.transact(release_rules.add, call.origin, rule)
+    except NotFound as error:
+        return _rules(call, status=422, errors={"pattern": f"cannot be used: {error}"})
     match = await rule_effects.describe(call.hub, rule)
     verb = "allows" if rule.kind == "allow" else "blocks"
     effect = f" It {verb} {abbreviate(match.matched)}." if match.matched else ""

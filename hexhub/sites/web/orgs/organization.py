@@ -26,7 +26,7 @@ from hexhub.search import Query
 from hexhub.sites.shared.accounts import key_warnings
 from hexhub.sites.shared.catalog import availability
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
-from hexhub.sites.shared.configuration.hub_config import member_warnings
+from hexhub.sites.shared.configuration.hub_config import member_warnings, role_warnings
 from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages
 from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
@@ -279,6 +279,7 @@ async def change_member(call: Call) -> StreamResponse:
             if member.role != role:
                 advice = group_advice.still_has_role(member.username, member.role)
                 return await _page(call, tab="members", error_message=advice)
+            managed = await role_warnings(call.hub, member)
         else:
             report = await store.transact(
                 organizations.remove_member, call.origin, found.name, who, call.now

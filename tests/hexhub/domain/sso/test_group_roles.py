@@ -97,7 +97,7 @@ async def test_a_membership_by_a_group_cannot_be_edited_by_hand(acme):
     await apply(acme, "developers")
     with pytest.raises(InvalidAsText, match="comes from a group"):
         await change(acme, organizations.set_role, "acme", "nils", "admin")
-    with pytest.raises(InvalidAsText, match="comes from a group"):
+    with pytest.raises(InvalidAsText, match=r"comes from a group.*`hexhub user suspend nils`"):
         await change(acme, organizations.remove_member, "acme", "nils")
     await change(acme, organizations.add_member, "acme", "nils", "admin")
     assert role(acme) == "admin"
