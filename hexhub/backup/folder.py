@@ -6,10 +6,13 @@ import asyncio
 import os
 import secrets
 import stat
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
+from typing import TypeVar
 
 from cluster.files import rename_durably, sync_directory_if_possible
 from hexhub.backup import PART, Header, InvalidBackup, catalog, read
@@ -19,6 +22,13 @@ from hexhub.errors import HubError
 MARKERS = ".hexhub-backup"
 EMPTY_BACKUP_BYTES_MAX = 1 << 20
 """A larger backup from before 0.4.0 is assumed to have releases, and is not unpacked."""
+T = TypeVar("T")
+_THREADS = ThreadPoolExecutor(4, "backup-folder")
+
+
+async def run_in_thread(function: Callable[..., T], *arguments: object) -> T:
+    """Access a backup directory. A mount that hangs must not occupy the threads of requests."""
+    return await asyncio.get_running_loop().run_in_executor(_THREADS, function, *arguments)
 
 
 class BackupFolder:
@@ -30,7 +40,7 @@ class BackupFolder:
 
     async def entries(self) -> list[Entry]:
         """The backups, oldest first."""
-        return await asyncio.to_thread(self._list_entries)
+        return await run_in_thread(self._list_entries)
 
     def _list_entries(self) -> list[Entry]:
         entries = catalog.list_directory(self._path)
@@ -42,7 +52,7 @@ class BackupFolder:
 
     async def delete_partial(self, cluster: str, node: str) -> None:
         """Delete the partial archives whose header names this node, which must not be writing one."""
-        await asyncio.to_thread(self._delete_partial, cluster, node)
+        await run_in_thread(self._delete_partial, cluster, node)
 
     def _delete_partial(self, cluster: str, node: str) -> None:
         for path in self._path.glob(f"*{PART}"):
@@ -55,7 +65,7 @@ class BackupFolder:
 
     async def read_headers(self) -> dict[Entry, Header | None]:
         """The header of every backup; None if it is unreadable."""
-        return await asyncio.to_thread(self._read_headers)
+        return await run_in_thread(self._read_headers)
 
     def _read_headers(self) -> dict[Entry, Header | None]:
         headers: dict[Entry, Header | None] = {}
@@ -69,26 +79,26 @@ class BackupFolder:
 
     async def is_empty(self) -> bool:
         """Whether the directory holds no backup. Empty files do not count."""
-        entries = await asyncio.to_thread(catalog.list_directory, self._path)
+        entries = await run_in_thread(catalog.list_directory, self._path)
         return not any(entry.size for entry in entries)
 
     async def list_markers(self) -> list[str]:
         """Return the names of the ownership markers."""
         try:
-            return await asyncio.to_thread(os.listdir, self._markers)
+            return await run_in_thread(os.listdir, self._markers)
         except (FileNotFoundError, NotADirectoryError):
             return []
 
     async def read_marker(self, name: str) -> bytes | None:
         """Return a marker's content, or None if it does not exist."""
         try:
-            return await asyncio.to_thread((self._markers / name).read_bytes)
+            return await run_in_thread((self._markers / name).read_bytes)
         except FileNotFoundError:
             return None
 
     async def write_marker(self, name: str, content: bytes) -> None:
         """Create or replace a marker atomically and durably."""
-        await asyncio.to_thread(self._write_marker, name, content)
+        await run_in_thread(self._write_marker, name, content)
 
     def _write_marker(self, name: str, content: bytes) -> None:
         if not self._markers.is_dir():
@@ -118,7 +128,7 @@ class BackupFolder:
 
     async def delete_marker(self, name: str) -> None:
         """Delete a marker, if it exists."""
-        await asyncio.to_thread((self._markers / name).unlink, missing_ok=True)
+        await run_in_thread(partial((self._markers / name).unlink, missing_ok=True))
 
 
 def _read_header(path: Path, size: int) -> Header:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import ClassVar
@@ -21,7 +21,7 @@ from hexhub.backup.write import Source
 from hexhub.domain.operations import backups
 from hexhub.domain.operations.backups import BackupRunning, Outcome
 from hexhub.errors import HubError, NotFound
-from hexhub.health.member_health import MemberHealth
+from hexhub.health.member_health import MemberHealth, unwatched
 from hexhub.health.reports import BACKUP, ESSENTIAL
 from hexhub.health.verdict import Verdict
 from hexhub.storage.fence import FENCE, Destination
@@ -140,11 +140,12 @@ class Schedule(ABC):
         async def step() -> None:
             nonlocal epoch
             before, epoch = epoch, ownership.rule.fence.read_ledger().epoch
-            try:
-                await check()
-            except (HubError, OSError):
-                self._suspect_destination()
-                raise
+            with self._watch() as suspect:
+                try:
+                    await check()
+                except (HubError, OSError):
+                    suspect()
+                    raise
             if epoch != before:  # a takeover ran on another member
                 self._resumed.set()
 
@@ -209,7 +210,8 @@ class Schedule(ABC):
             refused = False
             try:
                 async with self._turn:  # a manual backup may be about to finish
-                    due = await self._is_due(source())
+                    with self._watch():
+                        due = await self._is_due(source())
             except NotOwner as error:  # reported as the ownership state, not as a task failure
                 refused = True
                 structlog.get_logger().warning("backups are suspended", reason=str(error))
@@ -247,9 +249,8 @@ class Schedule(ABC):
             run.cancel()
             await asyncio.gather(run, return_exceptions=True)
 
-    def _suspect_destination(self) -> None:
-        if self.health is not None:
-            self.health.suspect(BACKUP)
+    def _watch(self) -> AbstractContextManager[Callable[[], None]]:
+        return self.health.watch(BACKUP) if self.health else unwatched()
 
     def _is_due_after(self, entries: list[Entry], now: datetime) -> bool:
         # A backup that a wrong clock dated far in the future must not suspend the schedule.
@@ -265,7 +266,8 @@ class Schedule(ABC):
     async def _record_failure(self, source: Source, error: Exception) -> None:
         self.failures += 1
         self.last_failure = source.clock.monotonic(), type(error), describe(error)
-        self._suspect_destination()
+        if self.health is not None:
+            self.health.suspect(BACKUP)
         await _record(source, Outcome(at=source.now(), error=describe(error)))
 
 

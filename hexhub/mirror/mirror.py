@@ -247,8 +247,9 @@ class Mirror:
 
     async def probe_access(self) -> str:
         """Test whether the upstream serves this node. Return the problem, if any."""
-        row = self.copies.get("names")
-        return await self.upstream.probe_access(row.etag if row else None, has_names=bool(row))
+        with self.copies.store.view() as view:
+            row = self.copies.get("names") or next(self.copies.scan(view, prefix="packages/"), None)
+        return await self.upstream.probe_access(*((row.path, row.etag) if row else (None, None)))
 
     async def fetch_for_peer(self, request: FetchRequest) -> ValidatedFile:
         """Get a file for another member of the cluster."""

@@ -46,7 +46,7 @@ from hexhub.mirror.cache.object_writer import ObjectWriter
 from hexhub.mirror.cache.rejections import Rejections
 from hexhub.mirror.cache.signature_failures import SignatureFailures
 from hexhub.mirror.client.response_info import Headers, ResponseInfo
-from hexhub.mirror.client.upstream import SMALL, Fetched, Site, Upstream
+from hexhub.mirror.client.upstream import SMALL, AccessDenied, Fetched, Site, Upstream
 from hexhub.mirror.signatures.trust import (
     Trust,
 )
@@ -458,8 +458,8 @@ class FileCache:
                 try:
                     settle(await self._fetch(path, kind, at, settle, lost=lost))
                     return
-                except NotFound:
-                    if (vouched := await self._fetch_refused(path, kind)) is None:
+                except NotFound as refusal:
+                    if (vouched := await self._fetch_refused(path, kind, refusal)) is None:
                         raise
             await self._adopt(vouched, kind, partial(settle, vouched=vouched))
         except asyncio.CancelledError:
@@ -478,9 +478,16 @@ class FileCache:
             if isinstance(error, NotFound) and old is not None and kind.removed is not None:
                 self._confirm_removal(old, kind.removed, error)
 
-    async def _fetch_refused(self, path: str, kind: CachePolicy) -> ValidatedFile | None:
+    async def _fetch_refused(
+        self, path: str, kind: CachePolicy, refusal: NotFound
+    ) -> ValidatedFile | None:
         """Fetch a listed file through another voter, after a 403 or 404 for this node."""
-        if self.coordinator is None or not await self.is_listed(path):
+        may_exist = (
+            isinstance(refusal, AccessDenied)
+            and path.startswith("packages/")
+            and self._copies.get("names") is None  # the upstream may have no lists
+        )
+        if self.coordinator is None or not (may_exist or await self.is_listed(path)):
             return None
         self.coordinator.suspect_upstream()
         if self._copies.get(path) is None:

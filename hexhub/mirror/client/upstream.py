@@ -297,21 +297,22 @@ class Upstream:
             pass  # the upstream responded
         return None
 
-    async def probe_access(self, etag: str | None, *, has_names: bool) -> str:
-        """Request `names`, which needs the key, without downloading it. Return the problem, if any.
+    async def probe_access(self, known_path: str | None, etag: str | None) -> str:
+        """Request a file that needs the key, without downloading it. Return the problem, if any.
 
-        Without `has_names`, the upstream may have no lists, so a refusal proves nothing.
+        Without a known file it requests `names`, which may not exist, so a refusal proves nothing.
         """
+        path = known_path or "names"
         if self.circuit.is_paused or self.list_circuit.is_paused:
             return "the upstream has requested a pause (Retry-After)"
-        url = URL(f"{self.settings.urls['repo']}/names", encoded=True)
+        url = URL(f"{self.settings.urls['repo']}/{path}", encoded=True)
         headers = self.settings.credentials("repo") | ({"If-None-Match": etag} if etag else {})
         async with self._client.open("GET", url, headers=headers, redirects=REDIRECTS_MAX) as reply:
             status = reply.status
         is_listless = status in GONE if self.name == PUBLIC else status < 500
-        if status in (200, 304) or (is_listless and not has_names):
+        if status in (200, 304) or (is_listless and not known_path):
             return ""
-        return f"the upstream returned status {status} for its package list"
+        return f"the upstream returned status {status} for /{path}"
 
     async def probe_public_key(self) -> Fetched:
         """Request the repository's public key once, with the timeout of a probe.

@@ -2,13 +2,17 @@
 
 import asyncio
 import errno
+import os
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
-from hexhub.health.reports import BACKUP, SSO
+from hexhub.backup.folder import MARKERS
+from hexhub.health.reports import BACKUP, SSO, STORAGE
+from hexhub.health.verdict import Failure, Verdict
 from hexhub.node import health_probes
 from hexhub.node.health_monitor import HealthMonitor
+from hexhub.storage.fence import FENCE
 from tests.hexhub import hubs
 from tests.hexhub.mail.servers import mail_server
 from tests.hexhub.storage.conftest import cluster as cluster
@@ -76,3 +80,33 @@ async def test_a_failed_backup_counts_although_its_directory_is_readable(tmp_pat
         assert "No space left" in await probe()
         hub.clock.advance(health_probes.FAILED_BACKUP_S)
         assert await probe() == ""
+
+
+async def test_probes_of_a_hanging_backup_directory_leave_threads_for_requests(tmp_path):
+    marker = tmp_path / "backups" / MARKERS / FENCE
+    async with hubs.running(tmp_path, hexhub_backup_dir=str(tmp_path / "backups")) as hub:
+        marker.parent.mkdir(parents=True, exist_ok=True)
+        os.mkfifo(marker)
+        writer, probe = os.open(marker, os.O_RDWR), health_probes.configured(hub.hub)[BACKUP]
+        probes = [asyncio.create_task(probe()) for _ in range(40)]
+        try:
+            await asyncio.sleep(0.2)
+            assert await asyncio.wait_for(asyncio.to_thread(int, "1"), 30) == 1
+            assert not any(each.done() for each in probes)
+        finally:
+            marker.unlink()
+            os.close(writer)
+            await asyncio.gather(*probes)
+
+
+@pytest.mark.release
+async def test_a_replica_without_its_storage_still_serves_its_pool(cluster):
+    (voter,) = await cluster.form({})
+    replica = await cluster.add("replica", cluster_role="replica")
+    for member, status in ((voter, 503), (replica, 200)):
+        health = member.hub.health
+        failure = Failure(
+            member=health.name, work=STORAGE, problem="403", is_isolated=True, blocks_readiness=True
+        )
+        health.verdict = Verdict((failure,))
+        assert (await member.health("read")).status == status

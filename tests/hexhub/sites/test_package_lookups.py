@@ -20,6 +20,7 @@ HARMLESS = re.compile(r"search\.packages\.(downloads|derived_values)\b")
 EXCEPTIONS = {
     "api/pipeline.py known_package": "authorizes a write, and returns only the requested name",
     "api/releases.py _look_up_upstream": "keeps hosted names from being sent to the upstream",
+    "client_setup.py _sample_packages": "names public packages to a caller who may fetch them",
     "repo.py policy": "reads a policy, which has its own visibility",
     "shared/accounts/key_warnings.py missing_dependencies": "follows a key that the caller could grant",
     "shared/accounts/key_warnings.py _is_public": "tests a public name for an authenticated caller",

@@ -40,7 +40,8 @@ async def read(call: Call) -> Result:
             reason = reason or "stale"
     elif cluster_members.is_stale_replica(call.hub):
         reason = reason or "stale"
-    reason = reason or call.hub.health.verdict.unready_reason(call.hub.health.name)
+    if not call.hub.node.replica:  # no voter can take over the reads of a replica pool
+        reason = reason or call.hub.health.verdict.unready_reason(call.hub.health.name)
     disk = storage_sharing.replicated_disk(call.hub)
     # Kubernetes continues a rollout when this check passes.
     if not reason and disk is not None and await disk.reachability.delays_reads():

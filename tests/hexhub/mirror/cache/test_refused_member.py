@@ -8,7 +8,7 @@ from tests.support import hex_upstream
 
 pytestmark = pytest.mark.release
 
-NAMES = [f"lib{number}" for number in range(36)]
+NAMES = [f"lib{number}" for number in range(48)]
 
 
 async def test_a_members_missing_is_final_only_if_the_registry_agrees(cluster, tmp_path):
@@ -38,10 +38,13 @@ async def test_a_members_missing_is_final_only_if_the_registry_agrees(cluster, t
 
         await assert_installs(healthy, NAMES[:12])  # no list is cached yet
         await assert_installs(replica, NAMES[12:24])
+        await assert_installs(broken, NAMES[36:])
+        assert "403 for /packages/" in await broken.hub.mirror.probe_access()
+        assert await healthy.hub.mirror.probe_access() == ""
         assert await status(healthy, "/names") == 200
         assert await healthy.hub.mirror.flush()
         await broken.hub.store.barrier()
-        await assert_installs(broken, NAMES[24:])
+        await assert_installs(broken, NAMES[24:36])
 
         for path in (f"/packages/unknown{number}" for number in range(9)):
             assert (await status(healthy, path), upstream.requests[path]) == (404, 1)
