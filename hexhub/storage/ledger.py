@@ -14,6 +14,7 @@ from hexhub.schema import Setting
 Kind: TypeAlias = Literal["storage", "backups"]
 
 PREFIX = "ownership_"
+LOST_UNTIL = PREFIX + "lost_until"
 FIRST_EPOCH = 1
 SESSIONS_MAX = 64
 FENCING_SCHEMA = 4
@@ -99,6 +100,17 @@ def record_takeover(
 def record_overtaken(tx: Transaction, kind: Kind, cluster: str, epoch: int) -> None:
     """Record that the hub was running when it became stale, so a restart is no sign of a copy."""
     _write(tx, kind, replace(read(tx, kind, cluster), overtaken_epoch=epoch))
+
+
+def lost_until(view: View) -> datetime | None:
+    """The creation time of the newest release whose loss an operator has accepted with a claim."""
+    row = view.get(Setting, LOST_UNTIL)
+    return msgspec.json.decode(row.value, type=datetime) if row else None
+
+
+def record_loss(tx: Transaction, until: datetime) -> None:
+    """Record that the cluster continues without the releases up to this creation time."""
+    tx.put(Setting(name=LOST_UNTIL, value=msgspec.json.encode(until)))
 
 
 def _write(tx: Transaction, kind: Kind, ledger: Ledger) -> None:

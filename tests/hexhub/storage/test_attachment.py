@@ -8,6 +8,7 @@ import pytest
 from hexhub.backup import read
 from hexhub.errors import Unavailable
 from hexhub.storage.backends import backend_of
+from hexhub.storage.inventory import Inventory
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
@@ -173,3 +174,41 @@ async def test_a_detached_member_among_correct_ones_reports_the_mismatch(cluster
     await second.reports("mismatch")
     await check_ownership(members)
     assert (await second.health("ready")).value["status"] == "storage mismatch"
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("mistake", ["mistyped", "unmounted"])
+async def test_directories_are_detached_if_no_voter_has_the_releases(
+    cluster, tmp_path, monkeypatch, mistake
+):
+    async def no_response(*_):
+        return {}
+
+    async def detached():
+        await check_ownership(members)
+        return [each.hub.files.collector.ownership.status.detached for each in members]
+
+    members = await cluster.form(*({"storage_path": str(tmp_path / name)} for name in "ab"))
+    await cluster.publish(members[0])
+    await check_ownership(members)
+    await asyncio.gather(*(member.stop() for member in members))
+    for member in members:
+        if mistake == "mistyped":
+            member.settings["storage_path"] += "x"
+        else:
+            shutil.rmtree(member.settings["storage_path"])
+
+    with monkeypatch.context() as outage:
+        outage.setattr(Inventory, "missing_on", no_response)
+        await asyncio.gather(*(member.start() for member in members))
+        assert await detached() == [False, False]
+        await cluster.publish(members[0])  # its object and markers must not confirm the directory
+    assert await detached() == [True, True]
+    with monkeypatch.context() as outage:
+        outage.setattr(Inventory, "missing_on", no_response)
+        for member in members:
+            assert (await cluster.try_publish(member)).status == 503
+
+    await members[0].hub.files.collector.ownership.claim()
+    assert await detached() == [False, False]
+    await cluster.publish(members[1])
