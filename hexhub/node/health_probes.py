@@ -68,7 +68,8 @@ def configured(hub: Hub) -> dict[str, Probe]:
 
 def is_storage_in_doubt(hub: Hub) -> bool:
     """Whether the storage's own checks have found a problem."""
-    return not hub.files.integrity.writable or bool(_wrong_storage(hub))
+    has_failed = not hub.files.integrity.writable or hub.files.spool.write_check.is_in_doubt
+    return has_failed or bool(_wrong_storage(hub))
 
 
 def _wrong_storage(hub: Hub) -> str:
@@ -78,9 +79,34 @@ def _wrong_storage(hub: Hub) -> str:
 
 async def _probe_storage(hub: Hub) -> str:
     if await hub.storage.writable():
-        return _wrong_storage(hub)
+        problem = _wrong_storage(hub) or await hub.files.spool.write_check.find_problem()
+        return problem or (await _probe_storage_write(hub) if _must_prove_writes(hub) else "")
     bucket = layers_of(hub.storage).bucket
     return str(bucket.diagnosis) if bucket and bucket.diagnosis else "the storage cannot be written"
+
+
+def _must_prove_writes(hub: Hub) -> bool:
+    """A voter's success displaces a failing member, and storage that is full still serves reads."""
+    if hub.node.replica or hub.node.former_member or hub.state.evidence is not None:
+        return False
+    return any(each.work == reports.STORAGE for each in hub.health.verdict.failures)
+
+
+async def _probe_storage_write(hub: Hub) -> str:
+    used = [layers_of(hub.storage)]
+    sharing = hub.files.migration.sharing if hub.files.migration else None
+    if sharing and sharing.migration and sharing.pair.second:
+        used.append(layers_of(sharing.pair.second))
+    probes = {hub.files.spool.write_check.probe_write: None}  # ordered, without duplicates
+    for layers in used:
+        if layers.bucket:
+            probes[layers.bucket.probe_write] = None
+        if layers.directory:
+            probes |= dict.fromkeys(each.probe_write for each in layers.directory.write_checks)
+    for probe in probes:
+        if problem := await probe():
+            return problem
+    return ""
 
 
 async def _probe_member(node: Node, name: str) -> str:

@@ -34,6 +34,8 @@ async def enforce(
     config: Config, state: NodeState, storage: Storage, spool: Spool, clock: Clock
 ) -> AsyncIterator[StorageMigration | None]:
     """Compare the storage with the other members' before first use. None without a cluster port."""
+    if directory := layers_of(storage).directory:
+        directory.write_checks.append(spool.write_check)  # uploads pass through the spool
     node = state.node
     primary = member_backend_of(storage)
     if not node.clustered or primary is None:

@@ -34,6 +34,7 @@ from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged as Damaged
 from hexhub.storage.group_commit import OBJECT_MAX, GroupCommit
 from hexhub.storage.guard import Guard
+from hexhub.storage.write_check import WriteCheck
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -123,6 +124,8 @@ class LocalStorage:
         self._lock = threading.Lock()
         self.damage = Damage()
         self.guard = Guard()
+        self.write_checks = [WriteCheck(folder)]
+        """One for each directory that a write needs. A node adds that of its spool."""
         self._moving: set[bytes] = set()
         """Objects that may have their file already, but not durably."""
         self.behind = 0
@@ -158,6 +161,7 @@ class LocalStorage:
             else:
                 await together.put(spooled.checksum, data)
         except OSError as error:
+            self._doubt_writes()
             raise translate_write_error(error) from error
         self._recent.add(spooled.checksum)
 
@@ -176,9 +180,14 @@ class LocalStorage:
         try:
             await together.put_many({each.checksum: each.read() for each in objects})
         except OSError as error:
+            self._doubt_writes()
             raise translate_write_error(error) from error
         for each in objects:
             self._recent.add(each.checksum)
+
+    def _doubt_writes(self) -> None:
+        for check in self.write_checks:
+            check.is_in_doubt = True
 
     def stored_recently(self, checksum: bytes) -> bool:
         """Whether this process stored the object recently and has not deleted it. Does no I/O."""
@@ -390,7 +399,11 @@ class LocalStorage:
 
     async def write_marker(self, name: str, content: bytes) -> None:
         """Create or replace an ownership marker."""
-        await self._run(self._write_marker, name, content)
+        try:
+            await self._run(self._write_marker, name, content)
+        except OSError:
+            self._doubt_writes()
+            raise
 
     def _write_marker(self, name: str, content: bytes) -> None:
         folder = self._folder / MARKERS
@@ -432,8 +445,10 @@ class LocalStorage:
         await self._run(self._folder.mkdir, parents=True, exist_ok=True)
 
     async def writable(self) -> bool:
-        """Whether the local disk is neither read-only nor full."""
-        return not (is_read_only(self._folder) or _is_full(self._folder))
+        """Whether the local disk is neither read-only nor full, and has recovered from failed writes."""
+        if is_read_only(self._folder) or _is_full(self._folder):
+            return False
+        return not any([await check.find_problem() for check in self.write_checks])
 
     async def close(self) -> None:
         """Finish queued writes and stop the I/O threads."""

@@ -496,6 +496,17 @@ class S3Storage:
         self._diagnosis = self.diagnosis  # a past cause must not explain a later failure
         return not self._failing
 
+    async def probe_write(self) -> str:
+        """Write a marker, and return why that failed, or an empty text. The caller limits the time.
+
+        This does not affect `writable`, or a full bucket would make every idle member unready.
+        """
+        try:
+            await self._put_key(self._marker_key(WRITE_PROBE), b"hexhub")
+        except Exception as error:
+            return str(self._diagnose(error))
+        return ""
+
     async def _fail_fast_during_outage(self) -> None:
         """After a failure, test the bucket briefly instead of waiting for all of the SDK's retries."""
         if self.last_error is None:

@@ -18,6 +18,7 @@ from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.damage import Damaged
 from hexhub.storage.local import CHUNK, translate_write_error
+from hexhub.storage.write_check import WriteCheck
 
 FLUSH_AT = 1 << 20
 UPLOADS_MAX = 128
@@ -33,6 +34,7 @@ class Spool:
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
         self._folder = folder
+        self.write_check = WriteCheck(folder)
         self._taken = 0
         self._taken_from: Counter[str] = Counter()
         self._names = itertools.count()
@@ -80,6 +82,7 @@ class Spool:
                 size, checksum = await _write(_prepend(bytes(first), chunks), file, size_max)
             yield Spooled(path, size, checksum)
         except OSError as error:
+            self.write_check.is_in_doubt = True
             raise translate_write_error(error) from error
         finally:
             self._taken -= 1
