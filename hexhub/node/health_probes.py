@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -12,6 +11,7 @@ from typing import TypeAlias
 
 from cluster import DiskReadOnly, Node
 from hexhub.backup.directory import DirectorySchedule
+from hexhub.backup.folder import run_in_thread
 from hexhub.backup.incremental.bucket import BucketUnavailable
 from hexhub.backup.schedule import Schedule
 from hexhub.errors import StorageFull
@@ -131,7 +131,7 @@ async def _probe_backups(hub: Hub, schedule: Schedule) -> str:
     try:
         await schedule.probe_destination()
         if isinstance(schedule, DirectorySchedule):
-            await asyncio.to_thread(_require_writable, schedule.folder)
+            await run_in_thread(_require_writable, schedule.folder)
     except BaseException:  # including the probe's timeout
         schedule.last_failure = None  # this explains it, and a later probe detects the repair
         raise

@@ -169,6 +169,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         "copied_tables",
         "ownership_backups",
         "ownership_location",
+        "ownership_lost_until",
         "ownership_storage",
         "sso_providers",
         "stale_at",
