@@ -66,7 +66,7 @@ def test_check_roll_back_upgrade_and_rebuild(tmp_path, release):
         def is_repaired():
             # Applying an entry to the damaged page exits the process, which a supervisor restarts.
             if not three.runs:
-                assert "is damaged" in three.log_text() or "MDB_" in three.log_text()
+                assert any(each in three.log_text() for each in ("is damaged", "MDB_", "mdb.c:"))
                 three.start()
             return check(one)[0] == 0 and "rebuilt at" in doctor(three)
 
