@@ -12,7 +12,7 @@ from cluster import Node
 from cluster.files import rename_durably
 from hexhub.backup import Progress, catalog, ignore_progress, read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
-from hexhub.backup.folder import BackupFolder
+from hexhub.backup.folder import BackupFolder, run_in_thread
 from hexhub.backup.reserve import Reserve
 from hexhub.backup.restore import FileBackup
 from hexhub.backup.schedule import IncompleteBackup, Schedule
@@ -176,7 +176,7 @@ class DirectorySchedule(Schedule):
         return path
 
     async def verify(self, name: str, progress: Progress) -> read.Summary:
-        backup = await asyncio.to_thread(FileBackup, self.find(name))
+        backup = await run_in_thread(lambda: FileBackup(self.find(name)))
         return await backup.verify(progress)
 
 

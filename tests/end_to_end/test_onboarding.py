@@ -82,7 +82,7 @@ def test_an_invited_member_publishes_with_mix(node, admin, machine, private_rele
     member = Person(node)
     form = member.get(copy(invited, "Invitation link"))
     member.submit(form, "/invitation", username="nia", password=PASSWORD)
-    command = copy(member.get("/help/publishing"), "Publish a package")
+    command = copy(member.get("/help/publishing"), "Publish with an API key")
 
     project = write_project(tmp_path, "billing", "1.0.0")
     machine(project).run(with_key(command, create_key(member, "laptop")))

@@ -21,7 +21,7 @@ def _lines(page: Page, tool: str) -> dict[str, str]:
     """The snippets of a tool's laptop panel by their titles, as the copy buttons give them."""
     page.get_by_role("radio", name=tool).check()
     panel = page.locator(".setup > [data-tool]:visible")
-    titles = panel.locator("h2, h3").all_text_contents()
+    titles = panel.locator(":is(h2, h3):has(+ .copy)").all_text_contents()
     return dict(zip(titles, panel.locator(".copy pre").all_text_contents(), strict=True))
 
 

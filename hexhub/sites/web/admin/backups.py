@@ -8,6 +8,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.backup import InvalidBackup
 from hexhub.backup.directory import DirectorySchedule
+from hexhub.backup.folder import run_in_thread
 from hexhub.backup.ownership import describe_problem
 from hexhub.backup.schedule import Schedule, require_schedule
 from hexhub.domain.core import audit
@@ -101,7 +102,7 @@ async def download(call: Call) -> StreamResponse:
     schedule = _schedule(call)
     if not isinstance(schedule, DirectorySchedule):
         raise NotFound("Backups in S3 cannot be downloaded. Run `hexhub backup create`.")
-    path = schedule.find(form_text(call, "file"))
+    path = await run_in_thread(schedule.find, form_text(call, "file"))
     about = {"about": path.name, "node": call.hub.node.settings.name}
     await call.hub.store.transact(audit.record, call.origin, "backup.download", about, call.now)
     headers = {
