@@ -311,7 +311,7 @@ class Attachment(Protocol):
     async def check(self, *, is_mounted: bool, is_writer: bool) -> str | None:
         """Return why the storage is detached, or None. Raises if the storage is unavailable.
 
-        `is_mounted`: it has markers, or needs none. `is_writer`: it has this cluster's marker.
+        `is_mounted`: it has markers. `is_writer`: it has this cluster's. Both hold if it needs none.
         """
         ...
 
@@ -416,7 +416,8 @@ class Ownership:
         if self._attachment is None:
             return None
         return await self._attachment.check(
-            is_mounted=self._private or bool(names), is_writer=self._writer in names
+            is_mounted=self._private or bool(names),
+            is_writer=self._private or self._writer in names,
         )
 
     async def find_detachment(self) -> str | None:
