@@ -9,7 +9,7 @@ import pytest
 
 from tests.hexhub.packages import package
 from tests.ports import free_ports
-from tests.support.members import MemberNode, Members
+from tests.support.members import SECRET, MemberNode, Members
 from tests.support.node import ROOT
 from tests.support.polling import until
 
@@ -33,7 +33,9 @@ class Site:
     def start(self, name, **settings):
         self._count += 1
         port = {"CLUSTER_PORT": str(self.ports[name])} if name in self.ports else {}
-        node = MemberNode(self.folder / f"{self._count}-{name}", name, port | settings)
+        # With the common secret, an empty node could discover and join another test's restored hub.
+        secret = {"SECRET_KEY_BASE": f"{SECRET} {self.ports['hub1']}"}
+        node = MemberNode(self.folder / f"{self._count}-{name}", name, secret | port | settings)
         self._stack.callback(node.kill)
         return node
 
