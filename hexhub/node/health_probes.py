@@ -87,7 +87,7 @@ async def _probe_storage(hub: Hub) -> str:
 
 def _must_prove_writes(hub: Hub) -> bool:
     """A voter's success displaces a failing member, and storage that is full still serves reads."""
-    if hub.node.replica or hub.node.former_member or hub.state.evidence is not None:
+    if hub.node.replica or hub.state.is_outside_hub or hub.state.is_copy:
         return False
     return any(each.work == reports.STORAGE for each in hub.health.verdict.failures)
 

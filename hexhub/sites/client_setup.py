@@ -90,7 +90,7 @@ async def profile(call: Call) -> StreamResponse:
             "packages": packages,
             "vendors": vendors,
             "reads_api": not actor.anonymous and permissions.allows(actor, "api", "read"),
-            "is_read_only": _is_read_only(actor),
+            "is_read_only": permissions.is_read_only_key(actor),
             "sample_packages": samples,
             "expires_at": int(expiry.timestamp()) if expiry else None,
             "key_description": _describe_key(actor),
@@ -111,18 +111,6 @@ def _sample_packages(hub: Hub, view: View) -> list[str]:
     rows = islice(hub.mirror.cached.scan(view, "packages/"), SAMPLES_MAX) if hub.mirror else ()
     paths = (row.path.partition("/") for row in rows)
     return hosted + [name for folder, _, name in paths if folder == "packages"]
-
-
-def _is_read_only(actor: Actor) -> bool:
-    """Whether the credential is a key that can only fetch packages and read the API."""
-    return (
-        actor.key is not None
-        and not actor.is_job
-        and all(
-            each.domain in ("repository", "repositories") or each.resource == "read"
-            for each in actor.key.permissions
-        )
-    )
 
 
 def _describe_key(actor: Actor) -> str:

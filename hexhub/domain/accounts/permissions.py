@@ -78,6 +78,16 @@ def allows(actor: Actor, domain: str, resource: str | None = None) -> bool:
     return credential is None or _carries(credential, domain, resource)
 
 
+def is_read_only_key(actor: Actor) -> bool:
+    """Whether the credential is a key that can only fetch packages and read the API."""
+    if actor.key is None or actor.is_job:
+        return False
+    return all(
+        given.domain in ("repository", "repositories", FETCH) or given.resource == "read"
+        for given in actor.key.permissions
+    )
+
+
 def is_restricted(actor: Actor) -> bool:
     """Whether the credential is a key for named packages, or one of its tokens."""
     key = actor.key or actor.exchanged_key

@@ -178,10 +178,10 @@ async def test_list_from_a_lagging_member_does_not_replace_a_newer_one(polled):
     await poll(polled, seconds=30)
     new = mirror.copies.get("versions")
 
-    async def fetch(path, newer_than):
+    async def fetch(path, newer_than, skip):
         return ValidatedFile(old, polled.hub.clock.now()) if path == "versions" else None
 
-    mirror.mirrored.coordinator = SimpleNamespace(peer_for=lambda path: "other", fetch=fetch)
+    mirror.mirrored.coordinator = SimpleNamespace(peer_for=lambda *_: "other", fetch=fetch)
     await poll(polled, seconds=30)
     mirror.mirrored.coordinator = None
     assert mirror.copies.get("versions") == new != old

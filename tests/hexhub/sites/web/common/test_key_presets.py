@@ -129,8 +129,8 @@ async def test_requests_without_a_preset_behave_as_before(node, browser):
 async def test_setup_puts_a_key_only_into_the_commands_that_it_permits(node, browser):
     for preset, days, fetches, publishes in (
         ("fetch", 365, True, False),
-        ("publish-only", 30, True, True),
-        ("publish", 30, True, True),
+        ("publish-only", 30, False, True),
+        ("publish", 30, False, True),
         ("project", 365, False, False),
     ):
         text = (await browser.send(*SETUP, preset=preset, project="shop")).text
