@@ -77,6 +77,10 @@ class Vulnerability:
     affected: tuple[Affected, ...]
     other_ecosystem: bool = False
     """Whether it lists affected packages, none of which is a Hex package."""
+    is_partial: bool = False
+    """In a hub's export, whether the advisory names more packages of the same repository."""
+    revised_at: datetime | None = None
+    """In a hub's export since 0.7.0, when the advisory last changed on that hub."""
     problems: tuple[str, ...] = ()
     """The parts that could not be read."""
 
@@ -197,6 +201,7 @@ def read(value: object) -> Vulnerability:
     affected = tuple(_affected(one, name, problems) for one, name in packages)
     rated = _highest_rating([value, *(one for one, _ in packages)], problems if packages else [])
     vector, score, rating = rated or (None, None, None)
+    specific = next(iter(_objects([value.get("database_specific")])), {})
     entry = Vulnerability(
         id=id,
         summary=_summary(value, id),
@@ -210,6 +215,8 @@ def read(value: object) -> Vulnerability:
         references=_references(value.get("references")),
         affected=affected,
         other_ecosystem=bool(listed) and not affected and not problems,
+        is_partial=bool(specific.get("partial")),
+        revised_at=_timestamp(specific, "hexhub_revised", id),
         problems=tuple(dict.fromkeys(problems))[:PROBLEMS_MAX],
     )
     if len(msgspec.msgpack.encode(entry)) > RECORD_SIZE_MAX:
@@ -257,27 +264,29 @@ def _required_objects(value: object, field: str, problems: list[str]) -> list[di
 
 def _highest_rating(sources: Sequence[dict[object, object]], problems: list[str]) -> Rating | None:
     """The highest rating of the advisory and its affected packages."""
-    ratings = [rating for each in sources if (rating := _rating(each, problems))]
+    ratings = [rating for each in sources for rating in _ratings(each, problems)]
     return max(ratings, key=lambda each: (RATINGS.index(each[2]), each[1] or 0), default=None)
 
 
-def _rating(value: dict[object, object], problems: list[str]) -> Rating | None:
-    """Rate by the newest readable CVSS version, falling back to a severity label."""
+def _ratings(value: dict[object, object], problems: list[str]) -> list[Rating]:
+    """Return the readable CVSS vectors, newest version first, and then the severity labels."""
     given = _required_objects(value.get("severity"), "severity", problems)[:LIST_MAX]
     given.sort(key=lambda one: str(one.get("type")), reverse=True)
     texts = [str(one.get("score")).strip() for one in given]
-    for vector in texts:
-        if (score := cvss_score.score(vector)) is not None:
-            return vector, score, cvss_score.rating(score)
+    found: list[Rating] = [
+        (vector, score, cvss_score.rating(score))
+        for vector in texts
+        if (score := cvss_score.score(vector)) is not None
+    ]
     for field in ("database_specific", "ecosystem_specific"):
         specific = value.get(field)
         if isinstance(specific, dict) and specific.get("severity"):
             texts.append(str(specific["severity"]).strip())
-    for text in texts:
-        if word := WORDS.get(text.lower()):
-            return None, None, word
-    problems += (f"cannot read the severity {t!r:.80}" for t in texts if t.lower() != "unknown")
-    return None
+    found += [(None, None, word) for text in texts if (word := WORDS.get(text.lower()))]
+    if not found:
+        unread = (text for text in texts if text.lower() != "unknown")
+        problems += (f"cannot read the severity {text!r:.80}" for text in unread)
+    return found
 
 
 def _references(value: object) -> tuple[tuple[str, str], ...]:

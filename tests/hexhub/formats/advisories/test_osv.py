@@ -66,6 +66,15 @@ def test_the_newest_kind_of_score_wins_and_words_do_without() -> None:
     assert (words.score, words.rating) == (None, "medium")
 
 
+def test_the_highest_of_several_ratings_applies():
+    low = {"type": "CVSS_V3", "score": "CVSS:3.1/AV:N/AC:H/PR:N/UI:N/S:U/C:L/I:N/A:N"}
+    high = low | {"score": HIGH}
+    for severity in ([low, high], [high, low]):
+        assert osv.read(advisory(severity=severity)).vector == HIGH
+    labeled = advisory(severity=[low], database_specific={"severity": "CRITICAL"})
+    assert osv.read(labeled).rating == "critical"
+
+
 def test_ranges_open_and_close_in_order() -> None:
     events = [
         {"introduced": "1.0.0"},
