@@ -15,7 +15,17 @@ from hexhub.schema.accounts import (
     TwoFactor,
     User,
 )
-from hexhub.schema.advisories import Advisory, AdvisoryRange, AffectedPackage, Reference
+from hexhub.schema.advisories import (
+    EVERY_REPOSITORY,
+    UNKNOWN_SOURCE,
+    Advisory,
+    AdvisoryDescription,
+    AdvisoryMove,
+    AdvisoryRange,
+    AdvisoryStatement,
+    AffectedPackage,
+    Reference,
+)
 from hexhub.schema.audit import AuditRecord
 from hexhub.schema.base import PUBLIC, Value, schema
 from hexhub.schema.credentials import (
@@ -59,6 +69,9 @@ from hexhub.schema.operations import (
     ShortUrl,
 )
 from hexhub.schema.packages import (
+    EXPIRY_REASON,
+    ImportedPackage,
+    ImportedRelease,
     Owner,
     Package,
     PackageMeta,
@@ -110,10 +123,16 @@ from hexhub.schema.upstream_names import AllowedName, FormerName, ReservedName
 from hexhub.schema.webhooks import Announcement, Delivery, Hook
 
 __all__ = [
+    "EVERY_REPOSITORY",
+    "EXPIRY_REASON",
     "PUBLIC",
+    "UNKNOWN_SOURCE",
     "AcceptedAdvisory",
     "Advisory",
+    "AdvisoryDescription",
+    "AdvisoryMove",
     "AdvisoryRange",
+    "AdvisoryStatement",
     "AffectedPackage",
     "AllowedName",
     "AllowedSource",
@@ -146,6 +165,8 @@ __all__ = [
     "GroupRole",
     "Hook",
     "Identity",
+    "ImportedPackage",
+    "ImportedRelease",
     "Invitation",
     "Issuer",
     "Job",

@@ -11,6 +11,9 @@ from cluster import Record
 from hexhub.schema.base import Value, schema
 from hexhub.schema.credentials import Provenance
 
+EXPIRY_REASON = "expired by a retention policy"
+"""The stored `Removed.reason` of a release that no administrator removed."""
+
 
 class PackageMeta(Value, kw_only=True):
     description: str | None = None
@@ -147,3 +150,26 @@ class Removed(Record, kw_only=True):
     objects: tuple[bytes, ...] = ()
     """Checksums of the objects that every node must delete."""
     removed_at: datetime
+
+
+@schema.table("imported_packages", key=("repository", "package"))
+class ImportedPackage(Record, kw_only=True):
+    """A package in the newest imported export that covers it. The hub need not host it."""
+
+    repository: str
+    package: str
+    exported_at: datetime
+    removed: bool = False
+
+
+@schema.table("imported_releases", key=("repository", "package", "version"))
+class ImportedRelease(Record, kw_only=True):
+    """A release of an `ImportedPackage`; see `formats/repository/export_facts.py`."""
+
+    repository: str
+    package: str
+    version: str
+    state: str = "published"
+    checksum: str | None = None
+    retirement: tuple[str, str | None] | None = None
+    blocked: str | None = None

@@ -12,7 +12,7 @@ import aiohttp
 import structlog
 
 from hexhub import __version__
-from hexhub.domain.catalog import advisories
+from hexhub.domain.catalog import advisories, advisory_statements
 from hexhub.domain.core import audit
 from hexhub.errors import Malformed, Unavailable
 from hexhub.formats.advisories import osv
@@ -86,7 +86,12 @@ class AdvisoryFeed:
         for batch in batches:
             changed += len(
                 await self._node.store.transact(
-                    advisories.put, FEED, batch, self._now(), self._hub_url
+                    advisories.put,
+                    FEED,
+                    batch,
+                    self._now(),
+                    self._hub_url,
+                    advisory_statements.FEED,
                 )
             )
         return changed

@@ -35,6 +35,7 @@ async def import_release(site: Site) -> None:
     path = f"/import/docs{where}&package={OLD_PACKAGE}&version=0.9.0"
     await site.operator("POST", path, aged.docs_archive("0.9.0"))
     await site.operator("POST", f"/import/retirement{where}", release | RETIREMENT)
+    await site.operator("POST", f"/import/retirement/remove{where}", release)
     owner = {"package": OLD_PACKAGE, "username": aged.member(0)}
     await site.operator("POST", f"/import/owner{where}", owner)
     private = " ".join(f"{LARGE_ORG}/{name}" for name in aged.DEPENDENCIES)
@@ -57,6 +58,11 @@ async def export_packages(site: Site) -> None:
         (f"lists{query}", {"packages": {OLD_PACKAGE: " ".join(versions)}}),
     ):
         assert await site.operator("POST", f"/package-export/{path}", body, writes=False)
+    selection = {"packages": [OLD_PACKAGE]}
+    facts = await site.operator("POST", f"/package-export/facts{query}", selection, writes=False)
+    body = {"package": OLD_PACKAGE, "facts": facts["packages"][OLD_PACKAGE]}
+    await site.operator("POST", f"/import/facts?repository={LARGE_ORG}", body)
+    assert site.count(s.ImportedRelease) >= len(versions)
     exported = {"advisories": [aged.advisory("EXPORTED-2", OLD_PACKAGE, fixed="2.0.0")]}
     await site.operator("POST", f"/import/advisories?repository={LARGE_ORG}", exported)
 

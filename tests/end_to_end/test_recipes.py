@@ -9,6 +9,7 @@ lines of the image and of the workflow run in an empty directory with an empty e
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 from collections.abc import Iterator
@@ -25,6 +26,7 @@ from tests.end_to_end.clean import Builds, Checkout, Machine, blocks
 from tests.end_to_end.mix import mix_home, require_mix
 from tests.end_to_end.rebar3 import Repository, require_rebar3
 from tests.end_to_end.test_mirror import mirroring
+from tests.support.advisories import record
 from tests.support.node import ROOT, RunningNode, request
 from tests.support.origins import Origin
 from tests.support.own_network import own_network
@@ -33,6 +35,7 @@ from tests.support.packages import Requirement, mix_project, rebar3_project, tar
 PAGE = (ROOT / "docs" / "mirror.md").read_text()
 AIR_GAP = (ROOT / "docs" / "air-gap.md").read_text()
 START, CLIENTS = "./scripts/cluster.sh start", "mix local.hex"
+RULES = ".venv/bin/hexhub rules advisory high --repository acme"
 PROJECT = (
     "defmodule Consumer.MixProject do\n  use Mix.Project\n"
     '  def project, do: [app: :consumer, version: "0.1.0", deps: [{:elm, "~> 1.0"}]]\n'
@@ -179,6 +182,27 @@ def test_in_a_workflow(lab: Lab, hub: Hub) -> None:
     _fetched(client)
 
 
+def _transfer(source: Hub, target: Hub) -> None:
+    shutil.copy(source.machine.directory / "mirror.tar", target.machine.directory)
+    shutil.rmtree(target.machine.directory / "hosted", ignore_errors=True)
+    shutil.copytree(source.machine.directory / "hosted", target.machine.directory / "hosted")
+
+
+def _change_security_facts(hub: Hub) -> None:
+    """Add an advisory for elm and billing, and retire billing, which the project then stops using."""
+    (hub.machine.directory / "osv.json").write_text(
+        json.dumps(record("A-1", "elm", "acme/billing"))
+    )
+    hub.run(f"""
+        {RULES}
+        .venv/bin/hexhub advisory import osv.json
+        key=$(.venv/bin/hexhub key create retire --user nora --permission api --permission repositories)
+        curl -fsS -H "Authorization: $key" -d reason=security -d message=Update \\
+            localhost:4000/api/repos/acme/packages/billing/releases/1.0.0/retire
+        sed -i /billing/d mix.lock
+    """)
+
+
 def _lock_mixed_project(lab: Lab, hub: Hub, origin: Origin) -> Machine:
     """Return a client whose project has a public, a private and a Git dependency."""
     origin.repository("acme/vine").commit(mix_project("vine", "1.0.0"), tag="v1")
@@ -215,11 +239,12 @@ def test_over_an_air_gap(lab: Lab, hub: Hub) -> None:
         shutil.copy(client.directory / "mix.lock", hub.machine.directory)
         hub.machine.environment["HOME"] = str(client.home)
         assert "hexhub package export" in hub.run(export)
+        far, isolated = lab.hub("inside"), lab.client("inside_client")
+        _transfer(hub, far)
+        _change_security_facts(hub)
+        hub.run(export)
     hub.stop()  # It polls the upstream's lists.
     lab.way.requests.clear()
-    far, isolated = lab.hub("inside"), lab.client("inside_client")
-    shutil.copy(hub.machine.directory / "mirror.tar", far.machine.directory)
-    shutil.copytree(hub.machine.directory / "hosted", far.machine.directory / "hosted")
     for name in ("mix.exs", "mix.lock"):
         shutil.copy(client.directory / name, isolated.directory)
     selector = render("mix-selector", Target("https://connected.example.com", "acme"))
@@ -232,7 +257,22 @@ def test_over_an_air_gap(lab: Lab, hub: Hub) -> None:
             isolated.environment["HUB_KEY"] = started.stdout.split()[-1]
             assert "no differences" in far.run(import_)
             isolated.run(build)
+            far.stop()
+            far.run(f"{START} --detach\n{RULES}")
             assert request(4000, "GET", "/packages/oak").status == 503
+            assert "offline" in far.run("curl -s localhost:4000/packages/oak")
+
+            _transfer(hub, far)
+            assert "no differences" in far.run(import_)
+            check = 'curl -s -H "Authorization: $HUB_KEY" --data-binary @mix.lock localhost:4000/api/check'
+            findings = json.loads(isolated.try_run(check).stdout)["findings"]
+            kinds = [{one["kind"] for one in each["reasons"]} for each in findings]
+            assert sorted("retired" in each for each in kinds if "advisory" in each) == [
+                False,
+                True,
+            ]
+            fetch = 'curl -fsS -H "Authorization: $HUB_KEY" localhost:4000/repos/acme/tarballs/billing-1.0.0.tar'
+            assert "error: 403" in isolated.try_run(fetch).text
         finally:
             far.stop()
     _fetched(isolated)

@@ -7,16 +7,39 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from typing import Literal
 
 from hexhub.cli.imports.source import NO_DOCS, SourceRelease
-from hexhub.cli.imports.target import HubChanges, HubPackage, HubRelease
+from hexhub.cli.imports.target import HubPackage, HubRelease
+from hexhub.formats.repository.export_facts import PackageFacts
 
-Part = Literal["release", "dependencies", "retirement", "docs", "owner", "owner/remove"]
+Part = Literal[
+    "release",
+    "removal",
+    "block",
+    "dependencies",
+    "retirement",
+    "retirement/remove",
+    "docs",
+    "owner",
+    "owner/remove",
+]
 CHANGED = "was changed on the hub, which an import does not undo"
 LOST = "is missing or damaged in the hub's storage"
+OTHER_CHECKSUM = "has another checksum on the hub"
+ABSENT = HubRelease(outer="", retired=False, docs=None)
 PLACEHOLDER = "retired in the source registry"
 """Earlier versions stored this for a retirement without a message."""
+
+
+class Resolution(Enum):
+    """Who resolves a difference."""
+
+    IMPORT = auto()
+    OPERATOR = auto()
+    NONE = auto()
+    """The difference is only a warning."""
 
 
 @dataclass(frozen=True)
@@ -27,6 +50,9 @@ class Expected:
     releases: dict[str, SourceRelease]
     owners: dict[str, str] | None
     """The levels of the owners that have an account; None if owners are not compared."""
+    repository: str
+    facts: PackageFacts | None = None
+    """The state of all versions, including those without files. Only a package export has it."""
     docs: dict[str, str] = field(default_factory=dict)
     """The checksums or NO_DOCS by version, once the source has responded."""
     organizations: frozenset[str] = frozenset()
@@ -40,14 +66,19 @@ class Difference:
     part: Part
     key: str
     text: str
-    fixable: bool
+    resolution: Resolution
+
+    @property
+    def fixable(self) -> bool:
+        """Whether the import resolves it."""
+        return self.resolution is Resolution.IMPORT
 
     def label(self, expected: Expected) -> str:
         """Return the item's name in the report."""
         if self.part.startswith("owner"):
             return f"owner {self.key} of {expected.name}"
-        if self.part != "release":
-            return f"{self.part} of {expected.name} {self.key}"
+        if self.part not in ("release", "removal", "block"):
+            return f"{self.part.partition('/')[0]} of {expected.name} {self.key}"
         release = expected.releases.get(self.key)
         return release.file if release else f"{expected.name}-{self.key}.tar"
 
@@ -55,9 +86,17 @@ class Difference:
 def compare(expected: Expected, hub: HubPackage) -> Iterator[Difference]:
     """Yield every difference that the hub's report can show."""
     for release in expected.releases.values():
-        yield from compare_release(release, expected.docs.get(release.version), hub)
-    for version in hub.releases.keys() - expected.releases.keys():
-        yield Difference("release", version, "is on the hub, but not in the source", False)
+        tarball = _compare_tarball(release, hub)
+        if tarball is not None:
+            yield tarball
+        if tarball is None or tarball.fixable:
+            yield from compare_dependencies(release, hub)
+            yield from compare_retirement(expected, release, hub)
+            yield from compare_docs(expected, release.version, hub)
+    for version, found in hub.releases.items():
+        yield from _compare_state(expected, version, found)
+    for release in omitted_releases(expected, hub):
+        yield from compare_retirement(expected, release, hub)
     if hub.releases:
         for each in compare_owners(expected, hub):
             if not hub.limited or (each.part == "owner" and not each.fixable):
@@ -71,48 +110,72 @@ def is_same_release(release: SourceRelease, found: HubRelease | None) -> bool:
     return found.outer == release.outer if release.outer else found.inner == release.inner
 
 
-def compare_release(
-    release: SourceRelease, docs: str | None, hub: HubPackage
-) -> Iterator[Difference]:
-    """Compare a release. The parts of a missing one are listed only if it can be imported."""
-    version, changes = release.version, hub.changes
+def omitted_releases(expected: Expected, hub: HubPackage) -> Iterator[SourceRelease]:
+    """Yield the hub's releases for which the source has facts, but no files."""
+    for version in sorted(hub.releases.keys() - expected.releases.keys()):
+        if expected.facts and (fact := expected.facts.of(version)) and fact.checksum:
+            yield SourceRelease(
+                version, f"{expected.name}-{version}.tar", retirement=fact.retirement
+            )
+
+
+def _compare_tarball(release: SourceRelease, hub: HubPackage) -> Difference | None:
+    version = release.version
     found = hub.releases.get(version)
-    if found is None and version in changes.reverted:
+    if found is None and version in hub.changes.reverted:
         text = "was reverted on the hub: publish it again if you need it"
-        yield Difference("release", version, text, False)
-        return
+        return Difference("release", version, text, Resolution.OPERATOR)
     if found is None:
-        yield Difference("release", version, "is missing on the hub", True)
-    elif hub.limited and release.outer is None:
-        pass  # The import uploads this tarball again, and the hub compares it.
-    elif not is_same_release(release, found):
-        yield Difference("release", version, "has another checksum on the hub", False)
+        return Difference("release", version, "is missing on the hub", Resolution.IMPORT)
+    if hub.limited and release.outer is None:
+        return None  # The import uploads this tarball again, and the hub compares it.
+    if not is_same_release(release, found):
+        return Difference("release", version, OTHER_CHECKSUM, Resolution.OPERATOR)
+    if found.outer in hub.missing_objects:
+        return Difference("release", version, LOST, Resolution.IMPORT)
+    return None
+
+
+def _compare_state(expected: Expected, version: str, found: HubRelease) -> Iterator[Difference]:
+    """Report a release on the hub that the source no longer serves."""
+    facts, has_files = expected.facts, version in expected.releases
+    fact = facts.of(version) if facts else None
+    if facts is None or fact is None:
+        if not has_files:
+            text = "is on the hub, but not in the source"
+            yield Difference("release", version, text, Resolution.OPERATOR)
+    elif fact.state == "removed":
+        subject = f"{expected.repository}/{expected.name}" + (
+            "" if facts.removed else f" {version}"
+        )
+        command = f"hexhub package remove {subject} --reason 'Removed from the source'"
+        text = f"was removed from the source, but is still on the hub: run `{command}`"
+        yield Difference("removal", version, text, Resolution.OPERATOR)
+    elif fact.state == "expired":
+        text = "expired under the source's retention policy, and remains on the hub"
+        yield Difference("release", version, text, Resolution.NONE)
+    elif fact.checksum != found.outer and not has_files:
+        yield Difference("release", version, OTHER_CHECKSUM, Resolution.OPERATOR)
+    elif fact.blocked is not None and found.blocked is False:
+        text = f"is blocked in the source ({fact.blocked}), but not on the hub: set the same rules"
+        yield Difference("block", version, text, Resolution.OPERATOR)
+
+
+def compare_dependencies(release: SourceRelease, hub: HubPackage) -> Iterator[Difference]:
+    """Compare the repositories of a release's dependencies."""
+    version = release.version
+    if (found := hub.releases.get(version)) is None:
         return
-    elif found.outer in hub.missing_objects:
-        yield Difference("release", version, LOST, True)
-    found = found or HubRelease(outer="", retired=False, docs=None)
     if found.inner and (absent := release.dependencies.keys() - found.dependencies.keys()):
         text = f"the registry lists {', '.join(sorted(absent))}, but the tarball does not"
-        yield Difference("dependencies", version, text, False)
+        yield Difference("dependencies", version, text, Resolution.OPERATOR)
     # rebar3's public dependencies look like this in a registry that mix built.
     if mismatched := _wrong_dependencies(release, found, absent=True):
         text = f"{mismatched}, which does not exist; this is not changed, because mix would fail"
-        yield Difference("dependencies", version, text, False)
+        yield Difference("dependencies", version, text, Resolution.OPERATOR)
     if mismatched := _wrong_dependencies(release, found, absent=False):
-        yield _unless_changed("dependencies", version, mismatched, version in changes.published)
-    yield from _compare_retirement(release, found, changes)
-    if docs == NO_DOCS:
-        if found.docs:
-            yield Difference("docs", version, "on the hub only", False)
-    elif docs is not None and found.docs not in (docs, True):
-        text = "the hub has another archive" if found.docs else "missing on the hub"
-        yield _unless_changed("docs", version, text, version in changes.docs)
-    elif docs is not None and docs in hub.missing_objects:
-        yield Difference("docs", version, LOST, True)
-
-
-def _unless_changed(part: Part, key: str, text: str, changed: bool) -> Difference:
-    return Difference(part, key, f"{text}; this {CHANGED}" if changed else text, not changed)
+        changed = version in hub.changes.published
+        yield _unless_changed("dependencies", version, mismatched, changed=changed)
 
 
 def _wrong_dependencies(release: SourceRelease, found: HubRelease, *, absent: bool) -> str:
@@ -123,54 +186,84 @@ def _wrong_dependencies(release: SourceRelease, found: HubRelease, *, absent: bo
     )
 
 
-def _compare_retirement(
-    release: SourceRelease, found: HubRelease, changes: HubChanges
-) -> Iterator[Difference]:
-    version, wanted = release.version, release.retirement
+def compare_docs(expected: Expected, version: str, hub: HubPackage) -> Iterator[Difference]:
+    """Compare the docs of a version, if the source's were read."""
+    wanted, found = expected.docs.get(version), hub.releases.get(version, ABSENT)
     if wanted is None:
-        if found.retired:
-            yield Difference("retirement", version, "retired on the hub only", False)
+        return
+    changed = version in hub.changes.docs
+    if wanted == NO_DOCS:
+        if found.has_docs:
+            yield Difference("docs", version, "on the hub only", Resolution.OPERATOR)
+    elif not found.has_docs:
+        yield _unless_changed("docs", version, "missing on the hub", changed=changed)
+    elif found.docs_checksum not in (wanted, None):
+        yield _unless_changed("docs", version, "the hub has another archive", changed=changed)
+    elif wanted in hub.missing_objects:
+        yield Difference("docs", version, LOST, Resolution.IMPORT)
+
+
+def compare_retirement(
+    expected: Expected, release: SourceRelease, hub: HubPackage
+) -> Iterator[Difference]:
+    """Compare the retirement of a release. Only dated facts can prove that it has ended."""
+    version = release.version
+    found, changed = hub.releases.get(version, ABSENT), version in hub.changes.retirements
+    if release.retirement is None:
+        fact = expected.facts.of(version) if expected.facts else None
+        if found.retired and fact and fact.checksum == found.outer and not changed:
+            yield Difference("retirement/remove", version, "ended in the source", Resolution.IMPORT)
+        elif found.retired:
+            yield Difference("retirement", version, "retired on the hub only", Resolution.OPERATOR)
         return
     if found.retired and found.reason is None:
         return  # a hub before 0.4.0 reports no reason
-    if found.reason == wanted[0] and found.message in (wanted[1], wanted[1] or PLACEHOLDER):
-        return
-    text = "the hub has another reason or message" if found.retired else "not retired on the hub"
-    yield _unless_changed("retirement", version, text, version in changes.retirements)
+    reason, message = release.retirement
+    if found.reason != reason or found.message not in (message, message or PLACEHOLDER):
+        text = (
+            "the hub has another reason or message" if found.retired else "not retired on the hub"
+        )
+        yield _unless_changed("retirement", version, text, changed=changed)
+
+
+def _unless_changed(part: Part, key: str, text: str, *, changed: bool) -> Difference:
+    if changed:
+        return Difference(part, key, f"{text}; this {CHANGED}", Resolution.OPERATOR)
+    return Difference(part, key, text, Resolution.IMPORT)
 
 
 def compare_owners(expected: Expected, hub: HubPackage) -> Iterator[Difference]:
     """Compare owners. Full owners come first, so that the package always has one."""
-    owners = expected.owners
+    owners, changes = expected.owners, hub.changes
     if owners is None:
         return
-    changes = hub.changes
+    # `--user` remains a full owner until one of the source's full owners has an account.
+    needs_stand_in = "full" not in owners.values()
     for name, level in sorted(owners.items(), key=lambda owner: owner[1] != "full"):
-        actual = hub.owners.get(name)
-        stands_in = name == changes.stand_in and actual == "full" and "full" not in owners.values()
-        if actual == level or stands_in:
-            continue
-        text = f"is {actual} on the hub instead of {level}" if actual else "missing on the hub"
-        if name in expected.organizations and level != "full":
-            # An organization is always a full owner, so the source names a user.
-            text = f"is a {level} in the source, but an organization on the hub"
-            yield Difference("owner", name, text, False)
-            continue
-        if name in expected.organizations and not _may_transfer(expected, hub):
-            advice = f"to replace the current owners, run `mix hex.owner transfer {expected.name} {name}`"
-            yield Difference("owner", name, f"{text}; {advice}", False)
-            continue
-        yield _unless_changed("owner", name, text, changes.transferred or name in changes.owners)
+        accepted = (level, "full") if needs_stand_in and name == changes.stand_in else (level,)
+        if hub.owners.get(name) not in accepted:
+            yield _owner_difference(expected, hub, name, level)
     for name in sorted(hub.owners.keys() - owners.keys()):
-        # `--user` stands in for as long as no full owner has an account.
-        stands_in = (
-            hub.owners[name] == "full"
-            and name not in changes.owners
-            and name not in changes.imported_owners
+        was_added = name in changes.owners or name in changes.imported_owners
+        if was_added or hub.owners[name] != "full" or not needs_stand_in:
+            resolution = Resolution.IMPORT if name == changes.stand_in else Resolution.OPERATOR
+            yield Difference("owner/remove", name, "is an owner on the hub only", resolution)
+
+
+def _owner_difference(expected: Expected, hub: HubPackage, name: str, level: str) -> Difference:
+    actual = hub.owners.get(name)
+    text = f"is {actual} on the hub instead of {level}" if actual else "missing on the hub"
+    if name in expected.organizations and level != "full":
+        # An organization is always a full owner, so the source names a user.
+        text = f"is a {level} in the source, but an organization on the hub"
+        return Difference("owner", name, text, Resolution.OPERATOR)
+    if name in expected.organizations and not _may_transfer(expected, hub):
+        advice = (
+            f"to replace the current owners, run `mix hex.owner transfer {expected.name} {name}`"
         )
-        if "full" in owners.values() or not stands_in:
-            text = "is an owner on the hub only"
-            yield Difference("owner/remove", name, text, name == changes.stand_in)
+        return Difference("owner", name, f"{text}; {advice}", Resolution.OPERATOR)
+    changed = hub.changes.transferred or name in hub.changes.owners
+    return _unless_changed("owner", name, text, changed=changed)
 
 
 def _may_transfer(expected: Expected, hub: HubPackage) -> bool:

@@ -50,7 +50,7 @@ def static(
 
     FOLDER contains tarballs/, packages/ and public_key. For a package export, it is DIR/repos/NAME.
     """
-    from hexhub.cli.imports.advisories import import_advisories
+    from hexhub.cli.imports.facts import FactsImport
     from hexhub.cli.imports.pipeline import Pipeline
     from hexhub.cli.imports.static import default_repository, open_static
     from hexhub.cli.imports.target import Target
@@ -59,8 +59,8 @@ def static(
     source = open_static(folder, report)
     repository = default_repository(source) if repository is None else repository
     target = Target(options, repository)
-    asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
-    import_advisories(options, folder, repository, report, dry_run=dry_run)
+    facts = FactsImport(folder, target, report, dry_run=dry_run)
+    asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run, facts=facts).run())
     report.finish(as_json=as_json, dry_run=dry_run)
 
 

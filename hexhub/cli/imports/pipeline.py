@@ -15,8 +15,9 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.progress import Progress
 from hexhub.cli.framework.node import Failed
 from hexhub.cli.imports import comparison
-from hexhub.cli.imports.comparison import Difference, Expected
+from hexhub.cli.imports.comparison import Difference, Expected, Resolution
 from hexhub.cli.imports.dependencies import check_dependencies
+from hexhub.cli.imports.facts import FactsImport
 from hexhub.cli.imports.preview import Preview
 from hexhub.cli.imports.report import ImportReport
 from hexhub.cli.imports.source import (
@@ -40,6 +41,7 @@ NO_TARGET = "target repository"
 INTERRUPTED = "what was left"
 PREVIEW_COUNTS = {
     "dependencies": "dependencies would be repaired",
+    "retirement/remove": "retirement would be removed",
     "owner/remove": "owner would be removed",
 }
 LIMITED = (
@@ -52,8 +54,16 @@ class Pipeline:
     """One run. A rejected item does not stop the others."""
 
     def __init__(
-        self, source: Source, target: Target, report: ImportReport, *, user: str, dry_run: bool
+        self,
+        source: Source,
+        target: Target,
+        report: ImportReport,
+        *,
+        user: str,
+        dry_run: bool,
+        facts: FactsImport | None = None,
     ) -> None:
+        self._facts = facts
         self._source, self._target, self._report = source, target, report
         self._user, self._dry_run = user, dry_run
         self._usernames: set[str] = set()
@@ -74,13 +84,20 @@ class Pipeline:
         except Failed as error:
             if error.exit_code != ExitCode.NOT_FOUND:
                 raise
+            if self._facts and self._facts.has_only_removals() and not names:
+                self._report.tolerate(NO_TARGET, "does not exist, and the export has no releases")
+                return
             self._report.skipped[NO_TARGET] = (
                 f"there is no organization {self._target.repository}: "
                 f"create it with `hexhub org create {self._target.repository} --admin {self._user}`"
             )
             return
         await self._import_accounts()
+        if self._facts:
+            await self._facts.start()
         await self._import_packages(names)
+        if self._facts:
+            await self._facts.finish(names)
         if self._failures >= FAILURES_MAX:
             return
         try:
@@ -107,7 +124,9 @@ class Pipeline:
                     self._usernames.add(account.name)
         self._usernames |= self._preview.users
 
-    async def _import_packages(self, names: list[str]) -> None:
+    async def _import_packages(self, listed: list[str]) -> None:
+        with_files = set(listed)
+        names = [*listed, *sorted(self._facts.covered - with_files if self._facts else ())]
         waiting, bar, skipped = iter(names), Progress("packages"), self._report.skipped
 
         async def work() -> None:
@@ -115,7 +134,8 @@ class Pipeline:
                 if self._failures >= FAILURES_MAX:
                     return
                 try:
-                    await self._import_package(name)
+                    found = await self._source.releases(name) if name in with_files else []
+                    await self._import_package(name, sorted(found, key=_version_order))
                     if self._failures < FAILURES_MAX:
                         self._failures = 0
                 except Malformed as error:
@@ -137,10 +157,12 @@ class Pipeline:
             bar.end()
         Progress.reached = ""
 
-    async def _import_package(self, name: str) -> None:
-        found = sorted(await self._source.releases(name), key=_version_order)
-        if not found:
+    async def _import_package(self, name: str, found: list[SourceRelease]) -> None:
+        if not found and not (self._facts and name in self._facts.covered):
             return
+        hub, facts = await self._target.read(name), None
+        if self._facts:
+            facts, found = await self._facts.apply(name, found, hub)
         absent = await check_dependencies(self._source, self._target, self._report, name, found)
         releases = {each.version: self._localize(name, each, absent) for each in found}
         for each in found:
@@ -149,8 +171,14 @@ class Pipeline:
                     "another file has this version, with other content"
                 )
         owners = await self._read_owners(name)
-        expected = Expected(name, releases, owners, organizations=self._organizations)
-        hub = await self._target.read(name)
+        expected = Expected(
+            name,
+            releases,
+            owners,
+            organizations=self._organizations,
+            repository=self._target.repository,
+            facts=facts,
+        )
         if hub.limited:
             self._report.unverified["hub"] = LIMITED
         if hub.changes.moved_to and not hub.releases:
@@ -158,6 +186,8 @@ class Pipeline:
             self._report.differences[name] = text
             return
         await self._exclude_namesakes(expected, hub)
+        for release in comparison.omitted_releases(expected, hub):
+            await self._import_retirement(expected, release, hub)
         present = [await self._import_release(expected, each, hub) for each in releases.values()]
         if expected.owners is not None and any(present):
             if not self._dry_run and not hub.releases and self._roles is None:
@@ -174,9 +204,16 @@ class Pipeline:
             causes = {self._skip_label(expected, difference)}
             if release := expected.releases.get(difference.key):
                 causes.add(release.file)
-            if causes & self._report.skipped.keys() or (self._dry_run and difference.fixable):
+            # A stale tarball of a removed release is skipped, which must not hide the removal.
+            is_explained = difference.part != "removal" and causes & self._report.skipped.keys()
+            # A preview has not applied the facts that may cause a block.
+            is_pending = self._dry_run and (difference.fixable or difference.part == "block")
+            if is_explained or is_pending:
                 continue
             label = difference.label(expected)
+            if difference.resolution is Resolution.NONE:
+                self._report.tolerate(label, difference.text)
+                continue
             differences[label] = "; ".join(filter(None, (differences.get(label), difference.text)))
 
     def _skip_label(self, expected: Expected, difference: Difference) -> str:
@@ -258,23 +295,31 @@ class Pipeline:
             return False
         elif not await self._upload_tarball(expected, release, hub):
             return False
-        parts = {each.part: each for each in comparison.compare_release(release, None, hub)}
-        if "dependencies" in parts and found is not None:
+        repair = next(
+            (each for each in comparison.compare_dependencies(release, hub) if each.fixable), None
+        )
+        if repair and found is not None:
             body = {
                 "outer": found.outer,
                 "dependencies": _format_dependencies(release, without=release.absent),
             }
-            await self._write(expected, parts["dependencies"], {"version": version, **body})
-        if "retirement" in parts and release.retirement is not None:
-            reason, message = release.retirement
-            fields = {"version": version, "reason": reason, "message": message}
-            await self._write(expected, parts["retirement"], fields)
+            await self._write(expected, repair, {"version": version, **body})
+        await self._import_retirement(expected, release, hub)
         try:
             if self._source.has_docs:
                 await self._import_docs(expected, release, hub)
         except (Unverifiable, Malformed) as error:
             self._report.unverified[f"docs of {name} {version}"] = str(error)
         return True
+
+    async def _import_retirement(
+        self, expected: Expected, release: SourceRelease, hub: HubPackage
+    ) -> None:
+        fields: dict[str, object] = {"version": release.version}
+        if release.retirement is not None:
+            fields["reason"], fields["message"] = release.retirement
+        for difference in comparison.compare_retirement(expected, release, hub):
+            await self._write(expected, difference, fields)
 
     async def _upload_tarball(
         self, expected: Expected, release: SourceRelease, hub: HubPackage
@@ -333,12 +378,12 @@ class Pipeline:
         if body is None:
             expected.docs[version] = NO_DOCS
             return
-        checksum = expected.docs[version] = hashlib.sha256(body).hexdigest()
-        parts = {each.part: each for each in comparison.compare_release(release, checksum, hub)}
-        if "docs" not in parts:
+        expected.docs[version] = hashlib.sha256(body).hexdigest()
+        difference = next(comparison.compare_docs(expected, version, hub), None)
+        if difference is None:
             self._report.counts["docs there"] += 1
-        elif parts["docs"].fixable:
-            label = self._skip_label(expected, parts["docs"])
+        elif difference.fixable:
+            label = self._skip_label(expected, difference)
             query = {"package": name, "version": version}
             self._count("docs", label, await self._upload("docs", label, body, query))
 

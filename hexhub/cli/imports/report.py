@@ -10,6 +10,9 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.node import Failed, show
 
 STATES = {"there": "already on the hub", "left out": "not imported, because they are inactive"}
+DIFFERENCE_ADVICE = (
+    "import its OSV record on both hubs with `hexhub advisory import`, with a later `modified`"
+)
 
 
 @dataclass
@@ -21,6 +24,13 @@ class ImportReport:
     differences: dict[str, str] = field(default_factory=dict)
     unverified: dict[str, str] = field(default_factory=dict)
     warnings: dict[str, str] = field(default_factory=dict)
+    is_exact: bool = True
+    """False if a warning describes a difference, or something that was not compared."""
+
+    def tolerate(self, item: str, reason: str) -> None:
+        """Report a difference, or a gap in the comparison, that does not fail the import."""
+        self.warnings[item] = reason
+        self.is_exact = False
 
     def finish(self, *, as_json: bool, dry_run: bool) -> None:
         """Print the report. Raises Failed with 10 unless the hub is known to match the source."""
@@ -34,7 +44,8 @@ class ImportReport:
             lines += [f"{label} {name}: {with_hub(why)}" for name, why in sorted(items.items())]
         summary = ", ".join(f"{len(items)} {label}" for label, items in problems.items() if items)
         if lines and not summary and not dry_run:
-            lines.append("The comparison with the source found no differences.")
+            exact = "The comparison with the source found no differences."
+            lines.append(exact if self.is_exact else "The import is complete. Read its warnings.")
         value = {
             "counts": dict(self.counts),
             "skipped": self.skipped,

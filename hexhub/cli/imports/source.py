@@ -53,6 +53,8 @@ class SourceRelease:
     retirement: tuple[str, str | None] | None = None
     """The reason and the message."""
     published_at: datetime | None = None
+    advisories: frozenset[str] = frozenset()
+    """The IDs of the advisories in the signed registry."""
     undetermined: frozenset[str] = frozenset()
     """The dependencies in a registry named hexpm that the import does not cover."""
     absent: frozenset[str] = frozenset()
@@ -120,6 +122,11 @@ def registry_releases(package: RegistryPackage, hosted: Collection[str]) -> list
             if each.retired
             else None,
             published_at=each.published_at,
+            advisories=frozenset(
+                package.advisories[index].id
+                for index in each.advisory_indexes
+                if index < len(package.advisories)
+            ),
             undetermined=frozenset(
                 dependency.package
                 for dependency in each.dependencies

@@ -17,6 +17,7 @@ from hexhub.errors import Malformed
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.packages import tarball
 from hexhub.formats.repository import envelope, registry
+from hexhub.formats.repository.resource_path import FACTS_FILE
 
 REGISTRY_FILES = ("packages", "names", "versions", "public_key")
 WINDOWS_FILES = ("Thumbs.db", "desktop.ini", ":Zone.Identifier")
@@ -24,7 +25,8 @@ WINDOWS_FILES = ("Thumbs.db", "desktop.ini", ":Zone.Identifier")
 
 def open_static(folder: Path, report: ImportReport) -> source.Source:
     """Return the source for a directory. Raises Failed."""
-    if not (folder / "tarballs").is_dir():
+    # Some transfers drop empty folders, and an export may have facts but no tarball.
+    if not (folder / "tarballs").is_dir() and not (folder / FACTS_FILE).exists():
         problem = f"{folder} has no tarballs/: it is not a static registry"
         if (folder / "repos").is_dir():
             problem += f". For a package export, import each {folder}/repos/NAME"
@@ -64,7 +66,7 @@ def _list_files(folder: Path, pattern: str) -> dict[str, Path]:
     }
 
 
-def _read(path: Path) -> bytes | None:
+def read_file(path: Path) -> bytes | None:
     """Return a file's content, or None if it does not exist. Raises Malformed."""
     try:
         if path.stat().st_size > FILE_SIZE_MAX:
@@ -93,11 +95,11 @@ class _Directory:
 
     async def tarball(self, name: str, release: SourceRelease) -> bytes | None:
         path = self._tarballs.get(release.file)
-        return _read(path) if path else None
+        return read_file(path) if path else None
 
     async def docs(self, name: str, version: str) -> bytes | None:
         path = self._docs.get(f"{name}-{version}.tar.gz")
-        return _read(path) if path else None
+        return read_file(path) if path else None
 
     def known_docs(self, name: str, version: str) -> str | None:
         return None
@@ -115,7 +117,7 @@ class TarballDirectory(_Directory):
         for file, path in self._tarballs.items():
             name, version = source.parse_archive_name(file)
             with suppress(Malformed):  # reported when the file is imported
-                metadata = tarball.read_metadata(_read(path) or b"").metadata
+                metadata = tarball.read_metadata(read_file(path) or b"").metadata
                 name, version = str(metadata.get("name")), str(metadata.get("version"))
             self._files[name].append((version, file))
 
@@ -129,7 +131,7 @@ class TarballDirectory(_Directory):
         found = []
         for version, file in self._files[name]:
             try:
-                body = _read(self._tarballs[file]) or b""
+                body = read_file(self._tarballs[file]) or b""
                 found.append(source.tarball_release(body, file, version, self._files, (None,)))
             except Malformed:
                 found.append(SourceRelease(version, file))
@@ -152,7 +154,7 @@ class StaticRegistry(_Directory):
     def _load_key(self) -> RSAPublicKey | None:
         path = self._folder / "public_key"
         try:
-            if (pem := _read(path)) is not None:
+            if (pem := read_file(path)) is not None:
                 return signing_key.load_public_key(pem)
         except Malformed as error:
             raise Failed(f"{path}: {error}", ExitCode.CORRUPT) from None
@@ -162,18 +164,22 @@ class StaticRegistry(_Directory):
         return None
 
     def _read_signed(self, path: Path) -> bytes | None:
-        if (body := _read(path)) is None:
+        if (body := read_file(path)) is None:
             return None
         if self._key is None:
             return envelope.read_unverified(body, size_max=FILE_SIZE_MAX)
         return envelope.unseal(body, self._key, size_max=FILE_SIZE_MAX)
 
     def signed_repositories(self) -> set[str]:
-        """Return the repositories that the packages' entries name."""
+        """Return the repositories that the packages' entries name, or else `names`."""
         found = set()
         for path in _list_files(self._folder, "packages/*").values():
             with suppress(Malformed):  # `names` skips and reports it
                 found.add(registry.decode_package(self._read_signed(path) or b"").repository)
+        if not found:
+            with suppress(Malformed):
+                if payload := self._read_signed(self._folder / "names"):
+                    found.add(registry.decode_names(payload).repository)
         return found
 
     async def names(self) -> list[str]:

@@ -12,6 +12,7 @@ import msgspec
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.node import Failed, Options, quote_segment
 from hexhub.cli.imports.old_hub import OldHubLog
+from hexhub.formats.repository.export_facts import PackageFacts
 from hexhub.schema import PUBLIC, Quota
 
 READ_TIMEOUT_S = 300.0
@@ -28,6 +29,17 @@ class HubRelease(msgspec.Struct, frozen=True):
     dependencies: dict[str, str] = {}
     reason: str | None = None
     message: str | None = None
+    blocked: bool | None = None
+    """Whether a rule blocks it. A hub before 0.7.0 does not report this."""
+
+    @property
+    def has_docs(self) -> bool:
+        return bool(self.docs)
+
+    @property
+    def docs_checksum(self) -> str | None:
+        """None if it has no docs, or if the hub reports only a flag."""
+        return self.docs if isinstance(self.docs, str) else None
 
 
 class HubChanges(msgspec.Struct, frozen=True):
@@ -52,6 +64,9 @@ class HubPackage(msgspec.Struct, frozen=True):
     changes: HubChanges = HubChanges()
     missing_objects: frozenset[str] = frozenset()
     """The checksums of the tarballs and docs that the storage lacks."""
+    facts: PackageFacts | None = None
+    """The facts of the newest package export that the hub has imported."""
+    advisories: frozenset[str] = frozenset()
     limited: bool = False
     """Whether a hub before 0.4.0 reported it. Owners and changes then predate this import."""
 
@@ -90,6 +105,16 @@ class Target:
             return None
         rows = await self._request("GET", f"/orgs/{quote_segment(self.repository)}/members")
         return {row["username"]: row["role"] for row in rows}
+
+    async def package_names(self) -> set[str]:
+        """Return the packages of the repository."""
+        query = {"repository": self.repository}
+        rows = await self._request("GET", "/packages", query=query, timeout_s=READ_TIMEOUT_S)
+        return {row["name"] for row in rows}
+
+    async def advisory_packages(self) -> dict[str, list[str]]:
+        """Return `REPOSITORY/NAME` of the packages of each stored advisory, by ID."""
+        return {row["id"]: row["packages"] for row in await self._request("GET", "/advisories")}
 
     async def create_user(self, name: str, email: object) -> Any:
         """Create an account without a password."""

@@ -10,6 +10,7 @@ import click
 
 from hexhub.cli.common.failures import UPGRADE_ADVICE, is_unknown_route
 from hexhub.cli.framework.node import Failed, Options
+from hexhub.cli.imports.report import DIFFERENCE_ADVICE
 from hexhub.cli.mirroring.mirror import file_result
 from hexhub.errors import Malformed
 from hexhub.formats.advisories import osv
@@ -33,14 +34,17 @@ def export_records(options: Options, query: Mapping[str, str]) -> Any:
 def import_records(
     options: Options, query: Mapping[str, str], records: object
 ) -> list[dict[str, Any]]:
-    """Import an upstream's OSV records, and return one result if there are any."""
+    """Import an upstream's OSV records, and return a result for them and for each difference."""
     if not records:
         return []
     changed, problems = 0, list[str]()
+    differences: dict[str, str] = {}
     try:
         for batch in osv.read_export(json.dumps(records).encode(), problems):
             body = {KEY: [value for value, _ in batch]}
-            changed += len(options.request("POST", ROUTE, query=query, body=body)["changed"])
+            result = options.request("POST", ROUTE, query=query, body=body)
+            changed += len(result["changed"])
+            differences |= result.get("differences", {})
     except Malformed as error:
         return [file_result(KEY, "failed", str(error))]
     except Failed as error:
@@ -52,4 +56,10 @@ def import_records(
     # Other problems are those of the original record, such as an entry without versions.
     if skipped := [each for each in problems if " skipped: " in each]:
         return [file_result(KEY, "failed", skipped[0])]
-    return [file_result(KEY, "fetched" if changed else "had", "")]
+    return [
+        file_result(KEY, "fetched" if changed else "had", ""),
+        *(
+            file_result(f"{KEY}/{id}", "skipped", f"{text}: {DIFFERENCE_ADVICE}")
+            for id, text in differences.items()
+        ),
+    ]

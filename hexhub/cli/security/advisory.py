@@ -30,19 +30,25 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
     """
     read, changed, about_hex = 0, 0, False
     problems: list[str] = []
+    warnings: dict[str, str] = {}
     try:
         for batch in osv.read_export(file.read_bytes(), problems):
             value = options.request(
                 "POST", "/advisories", body={"advisories": [v for v, _ in batch]}
             )
             read, changed = read + value["read"], changed + len(value["changed"])
+            warnings |= value.get("warnings", {})
             about_hex = about_hex or any(entry.affected for _, entry in batch)
     except Malformed as error:
         raise Failed(f"{file}: {error}", ExitCode.PARTIAL if read else ExitCode.INVALID) from None
-    result = {"read": read, "changed": changed} | ({"problems": problems} if problems else {})
+    result: dict[str, object] = {"read": read, "changed": changed}
+    result |= {"problems": problems} if problems else {}
+    result |= {"warnings": warnings} if warnings else {}
     show(result, as_json, f"advisories: {read} read, {changed} new or changed")
     if not about_hex and not changed:
         click.echo(f"hexhub: {file}: no advisory in this file affects a Hex package", err=True)
+    for id, warning in warnings.items():
+        click.echo(for_terminal(f"hexhub: warning: {id}: {warning}"), err=True)
     for problem in problems:
         click.echo(for_terminal(f"hexhub: {file}: {problem}"), err=True)
     if problems:

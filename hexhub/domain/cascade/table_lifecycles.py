@@ -93,7 +93,7 @@ def _reserve_version(tx: Transaction, row: s.ExpiredRelease, context: Context) -
             repository=row.repository,
             package=row.package,
             version=row.version,
-            reason="expired by a retention policy",
+            reason=s.EXPIRY_REASON,
             objects=objects.erasable_checksums(row),
             removed_at=context.now,
         )
@@ -314,6 +314,14 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.Removed: (
         Accumulates("a removed package, or a removed or expired release"),
         OfPackage(revert_public=KEEP, revert_private=KEEP, remove=KEEP, move=COPY),
+    ),
+    s.ImportedPackage: (
+        Accumulates("a package in an imported export"),
+        OfPackage(revert_public=KEEP, revert_private=KEEP, remove=KEEP, move=KEEP),
+    ),
+    s.ImportedRelease: (
+        Accumulates("a release in an imported export"),
+        OfPackage(revert_public=KEEP, revert_private=KEEP, remove=KEEP, move=KEEP),
     ),
     s.AllowedName: (
         BY_ADMINISTRATORS,

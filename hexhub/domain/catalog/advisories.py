@@ -8,7 +8,7 @@ An advisory selects its releases by binary search.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable, Iterator, Sequence, Set
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import cache
@@ -16,23 +16,24 @@ from functools import cache
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.catalog import packages
+from hexhub.domain.catalog import advisory_statements as statements, packages
 from hexhub.domain.core import audit, mail_queue
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Malformed
 from hexhub.formats.advisories import osv
-from hexhub.formats.advisories.osv_ranges import Range
 from hexhub.formats.dependencies import package_urls
 from hexhub.formats.packages.version import SortKey, sort_key
 from hexhub.formats.repository import registry as wire
 from hexhub.schema import (
+    EVERY_REPOSITORY,
     PUBLIC,
     Advisory,
+    AdvisoryMove,
     AdvisoryRange,
+    AdvisoryStatement,
     AffectedPackage,
     NamedUpstream,
     Package,
-    Reference,
     Release,
 )
 
@@ -40,8 +41,8 @@ API_URL = "https://api.osv.dev/v1/vulns/"
 HTML_URL = "https://osv.dev/vulnerability/"
 OSV_PREFIXES = ("CVE-", "EEF-", "GHSA-", "OSV-")
 """Prefixes of the Hex advisory IDs on osv.dev. Other IDs are internal advisories."""
-VERSIONS_MAX = 10
-"""The maximum number of versions listed in an email."""
+LISTED_MAX = 10
+"""The maximum number of versions in an email, and of packages in a warning."""
 REFERENCE_PRIORITY = ("ADVISORY", "REPORT", "WEB", "ARTICLE")
 """Reference types in order of preference."""
 REASSIGNED_SIZE_MAX = 256 * 1024
@@ -54,28 +55,69 @@ def put(
     entries: Sequence[osv.Vulnerability],
     now: datetime,
     hub_url: str = "",
-    *,
-    from_package_export: bool = False,
+    source: str = statements.ADMINISTRATOR,
 ) -> list[str]:
-    """Store advisories. Returns the ids of those that are new or changed."""
-    changed: list[str] = []
-    touched: set[tuple[str, str]] = set()
+    """Store an administrator's or the feed's records. Returns the IDs of the changed advisories."""
     upstreams = [(row.name, row.url) for row in tx.scan(NamedUpstream)]
-    updates: list[tuple[Advisory, Advisory | None]] = []
+    stated = [(each.id, _statement(tx, each, source, upstreams, hub_url)) for each in entries]
+    return add_statements(tx, origin, [(id, each) for id, each in stated if each], now)
+
+
+def put_and_explain(
+    tx: Transaction,
+    origin: Origin,
+    entries: Sequence[osv.Vulnerability],
+    now: datetime,
+    hub_url: str,
+) -> tuple[list[str], dict[str, str]]:
+    """Like `put`, and also describe, by ID, the effects that an administrator may not expect."""
+    before = {each.id: tx.get(Advisory, each.id) for each in entries}
+    changed = put(tx, origin, entries, now, hub_url)
+    upstreams = [(row.name, row.url) for row in tx.scan(NamedUpstream)]
+    warnings = {}
     for entry in entries:
-        before = tx.get(Advisory, entry.id)
-        update = _updated_by_package_export if from_package_export else _updated
-        row = update(before, _resolved(entry, before, upstreams, hub_url))
-        if row is not None and before is not None and not from_package_export:
-            row = _with_newer_exports(row, before)
-        if row is None or row == before:
+        earlier, row = before[entry.id], tx.get(Advisory, entry.id)
+        statement = _statement(tx, entry, statements.ADMINISTRATOR, upstreams, hub_url)
+        if earlier is None or row is None or statement is None:
+            continue
+        if contradicted := statements.contradicted_packages(row, statement):
+            warnings[entry.id] = (
+                f"another record also decides about {_list_names(contradicted)}: to override it, set "
+                f"`modified` to a time after {row.modified_at.isoformat()}"
+            )
+        elif entry.withdrawn_at and not row.withdrawn_at:
+            warnings[entry.id] = (
+                f"still applies to {_list_names(row.packages)}: to withdraw it everywhere, omit `affected`"
+            )
+        elif not entry.withdrawn_at and (cleared := {*earlier.packages} - {*row.packages}):
+            warnings[entry.id] = f"no longer applies to {_list_names(cleared)}"
+    return changed, warnings
+
+
+def _list_names(names: Collection[str]) -> str:
+    return _abbreviate(sorted(names))
+
+
+def _abbreviate(items: Sequence[str]) -> str:
+    more = len(items) - LISTED_MAX
+    return ", ".join(items[:LISTED_MAX]) + (f" and {more} more" if more > 0 else "")
+
+
+def add_statements(
+    tx: Transaction, origin: Origin, stated: Iterable[tuple[str, AdvisoryStatement]], now: datetime
+) -> list[str]:
+    """Store statements by advisory ID. Returns the IDs of the changed advisories."""
+    updates: list[tuple[Advisory, Advisory | None]] = []
+    for id, statement in stated:
+        before = tx.get(Advisory, id)
+        row = statements.with_statement(id, before, statement, now)
+        if before is None or row.revised_at != before.revised_at:
+            updates.append((row, before))
+        elif set(row.statements) == set(before.statements):
             continue
         tx.put(row)
-        changed.append(row.id)
-        updates.append((row, before))
-        for one in (*row.affected, *(before.affected if before else ())):
-            touched.add((one.repository, one.package))
-    _touch(tx, touched, now)
+    entries = (one for rows in updates for row in rows if row for one in row.affected)
+    _touch(tx, {(one.repository, one.package) for one in entries}, now)
 
     @cache
     def active_releases(repository: str, name: str) -> list[Release]:
@@ -84,54 +126,39 @@ def put(
 
     for row, before in updates:
         _notify_owners(tx, row, before, active_releases, now)
-    if changed:
+    if changed := list(dict.fromkeys(row.id for row, _ in updates)):
         audit.record(tx, origin, "advisory.import", {"ids": changed}, now)
     return changed
 
 
-def merge(
-    tx: Transaction,
-    origin: Origin,
-    upstream: str,
-    entries: Sequence[osv.Vulnerability],
-    partial: Set[str],
-    now: datetime,
-    *,
-    from_package_export: bool = False,
-) -> list[str]:
-    """Like `put`, for records from an export, which cover only one upstream or repository.
+def _statement(
+    view: View,
+    entry: osv.Vulnerability,
+    source: str,
+    upstreams: Sequence[package_urls.Upstream],
+    hub_url: str,
+) -> AdvisoryStatement | None:
+    """Convert a record, or return None if it states nothing about Hex."""
+    before = view.get(Advisory, entry.id)
+    entry = _resolved(entry, before, upstreams, hub_url)
+    if entry.affected:
+        scope = {_scope_of(one) for one in entry.affected}
+    elif entry.other_ecosystem and before is not None:
+        scope = {PUBLIC}
+    elif entry.withdrawn_at is not None and not entry.other_ecosystem:
+        scope = {EVERY_REPOSITORY}
+    else:
+        return None
+    if source == statements.FEED:  # its records are complete
+        scope |= {EVERY_REPOSITORY, PUBLIC}
+    return statements.from_record(entry, source, scope)
 
-    The records whose ids are in `partial` do not cover all of its packages either.
-    """
-    merged = (_merged(tx.get(Advisory, e.id), e, upstream, e.id in partial) for e in entries)
-    return put(tx, origin, list(merged), now, from_package_export=from_package_export)
 
-
-def _merged(
-    before: Advisory | None, entry: osv.Vulnerability, upstream: str, is_partial: bool
-) -> osv.Vulnerability:
-    """Complete an exported record with the stored parts that it does not cover."""
-    affected = [replace(one, repository=upstream, location=None) for one in entry.affected]
-    if before is None or not affected:
-        return replace(entry, affected=tuple(affected), other_ecosystem=False)
-    named = {one.package for one in affected}
-    # A record of the same age corrects nothing, so a package that it lacks was added here.
-    is_complete = not is_partial and entry.modified_at > before.modified_at
-    for one in before.affected:
-        is_covered = one.repository == upstream and (is_complete or one.package in named)
-        may_be_vendors = one.repository == PUBLIC and one.location is not None
-        if one.moved_from is None and (may_be_vendors or not is_covered):
-            ranges = tuple(Range(each.introduced, each.fixed, each.last) for each in one.ranges)
-            affected.append(
-                osv.Affected(one.repository, one.package, ranges, one.versions, one.location)
-            )
-    return replace(
-        entry,
-        summary=before.summary if entry.summary == entry.id else entry.summary,
-        references=entry.references or tuple((each.type, each.url) for each in before.references),
-        # A fixed order, so that repeating an import changes nothing.
-        affected=tuple(sorted(affected, key=lambda one: (one.repository, one.package))),
-    )
+def _scope_of(one: osv.Affected) -> str:
+    """An unknown URL may be a vendor's, whose record must not clear the public packages."""
+    if one.repository == PUBLIC and one.location not in (None, *package_urls.HEXPM):
+        return f"{PUBLIC}/{one.package}"
+    return one.repository
 
 
 def _touch(tx: Transaction, names: Iterable[tuple[str, str]], now: datetime) -> None:
@@ -151,8 +178,9 @@ def _resolved(
     # A record still names the earlier URL of a vendor that moved.
     known = {*upstreams} | {
         (one.repository, one.location)
-        for one in (before.affected if before else ())
-        if one.location and one.repository != PUBLIC and one.moved_from is None
+        for each in (before.migrated().statements if before else ())
+        for one in each.affected
+        if one.location and one.repository != PUBLIC
     }
 
     @cache
@@ -173,101 +201,43 @@ def assign_to_upstream(tx: Transaction, upstream: NamedUpstream, now: datetime) 
 
     def assigned(one: AffectedPackage) -> Iterator[AffectedPackage]:
         is_named = one.location and package_urls.repositories_at(one.location, known) != [PUBLIC]
-        if is_named and one.moved_from is None:
+        if is_named:
             yield msgspec.structs.replace(one, repository=upstream.name)
         if not is_named or one.repository != PUBLIC:
             yield one
 
+    def reassigned(statement: AdvisoryStatement) -> AdvisoryStatement:
+        entries = tuple(dict.fromkeys(each for one in statement.affected for each in assigned(one)))
+        if set(entries) == set(statement.affected):
+            return statement
+        vacated = {one.name for one in statement.affected} - {one.name for one in entries}
+        scope = tuple(sorted({*statement.scope, upstream.name} - vacated))
+        return msgspec.structs.replace(statement, scope=scope, affected=entries)
+
     size_max = tx.size + REASSIGNED_SIZE_MAX
-    for row in list_all(tx):
-        affected = tuple(dict.fromkeys(each for one in row.affected for each in assigned(one)))
-        if set(affected) != set(row.affected) and tx.size < size_max:
-            tx.put(msgspec.structs.replace(row, affected=affected))
-            _touch(
-                tx, {(one.repository, one.package) for one in {*row.affected} - {*affected}}, now
-            )
+    for before in map(Advisory.migrated, list_all(tx)):
+        stated = tuple(map(reassigned, before.statements))
+        if stated != before.statements and tx.size < size_max:
+            row = statements.derive(before.id, before, stated, before.moves, now)
+            tx.put(row)
+            _touch(tx, {(one.repository, one.package) for one in before.affected}, now)
 
 
-def _updated_by_package_export(
-    before: Advisory | None, entry: osv.Vulnerability
-) -> Advisory | None:
-    if before is not None and entry.modified_at < before.modified_at:
-        return None
-    if (row := _updated(before, entry)) is None:
-        return None
-    is_dated = (
-        before is None or before.dated_by_package_export or row.modified_at > before.modified_at
-    )
-    return msgspec.structs.replace(row, dated_by_package_export=is_dated)
-
-
-def _with_newer_exports(row: Advisory, before: Advisory) -> Advisory:
-    """Keep a record from weakening a newer one that was imported from a package export."""
-    newer = {name for name, date in before.package_export_dates if date > row.modified_at}
-    retained = [one for one in before.affected if one.repository in newer]
-    if not retained or before.withdrawn_at is not None:
-        return row
-    # The gate and the rules treat an unrated advisory as high.
-    severest = max(row, before, key=lambda each: osv.RATINGS.index(each.cvss_rating or "high"))
-    affected = dict.fromkeys((*row.affected, *retained))
-    return msgspec.structs.replace(
-        row,
-        withdrawn_at=None,
-        cvss_vector=severest.cvss_vector,
-        cvss_score=severest.cvss_score,
-        cvss_rating=severest.cvss_rating,
-        affected=tuple(sorted(affected, key=lambda one: (one.repository, one.package))),
-        package_export_dates=before.package_export_dates,
-    )
-
-
-def _is_outdated(entry: osv.Vulnerability, stored: Advisory) -> bool:
-    if stored.dated_by_package_export:
-        covered = {(one.repository, one.package) for one in stored.affected}
-        if any((one.repository, one.package) not in covered for one in entry.affected):
-            return False
-    return entry.modified_at < stored.modified_at
-
-
-def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | None:
-    """The row to store for an imported record, or None to ignore the record."""
-    if before is not None and _is_outdated(entry, before):
-        return None  # an old export must not undo a correction
-    if entry.affected:
-        row = _row(entry)
-        if before is not None:
-            row = msgspec.structs.replace(row, package_export_dates=before.package_export_dates)
-        for one in before.affected if before else ():
-            if one.moved_from is not None:  # the record still names the earlier repository
-                row = _with_copies(row, one.moved_from, one.package, one.repository)
-        return row
-    if entry.other_ecosystem:
-        return _row(entry) if before is not None else None
-    if entry.withdrawn_at is None:
-        return None
-    return msgspec.structs.replace(
-        before or _row(entry), withdrawn_at=entry.withdrawn_at, modified_at=entry.modified_at
-    )
-
-
-def extended_to(view: View, repository: str, name: str, target: str) -> Iterator[Advisory]:
+def extended_to(
+    view: View, repository: str, name: str, target: str, now: datetime
+) -> Iterator[Advisory]:
     """Yield the rows to store so that a package's advisories also apply to it in `target`.
 
     The original entries remain, because lock files may still name the earlier repository.
     """
-    for row in list(view.find(Advisory, "package", f"{repository}/{name}")):
-        if (extended := _with_copies(row, repository, name, target)) != row:
-            yield extended
-
-
-def _with_copies(row: Advisory, repository: str, name: str, target: str) -> Advisory:
-    copies = (
-        msgspec.structs.replace(one, repository=target, moved_from=one.moved_from or repository)
-        for one in _affected_entries(row, repository, name)
-        if one.moved_from != target
-    )
-    added = tuple(one for one in copies if one not in row.affected)
-    return msgspec.structs.replace(row, affected=row.affected + added)
+    for row in map(Advisory.migrated, list(view.find(Advisory, "package", f"{repository}/{name}"))):
+        origins = {one.moved_from or repository for one in _affected_entries(row, repository, name)}
+        added = (
+            AdvisoryMove(package=name, origin=each, target=target)
+            for each in sorted(origins - {target})
+        )
+        if (moves := tuple(dict.fromkeys((*row.moves, *added)))) != row.moves:
+            yield statements.derive(row.id, row, row.statements, moves, now)
 
 
 def _notify_owners(
@@ -280,6 +250,7 @@ def _notify_owners(
     """Email the owners of newly affected releases."""
     if row.withdrawn_at is not None:
         return
+    effects = statements.effects_of(row)
     for repository, name in {(one.repository, one.package) for one in row.affected}:
         package = tx.get(Package, repository, name)
         if package is None:
@@ -291,46 +262,16 @@ def _notify_owners(
         versions = [releases[at].version for at in sorted(affected, reverse=True)]
         if not versions:
             continue
-        more = len(versions) - VERSIONS_MAX
         full_name = name if repository == PUBLIC else f"{repository}/{name}"
         values = {
             "advisory": row.id,
-            "summary": row.summary,
+            "summary": effects[f"{repository}/{name}"].description.summary,
             "package": full_name,
-            "versions": ", ".join(versions[:VERSIONS_MAX])
-            + (f" and {more} more" if more > 0 else ""),
+            "versions": _abbreviate(versions),
             "link": f"/packages/{full_name}",
         }
         recipients = packages.notification_recipients(tx, package) or [repository]
         mail_queue.queue_for_users(tx, recipients, "advisory", values, now, about=[repository])
-
-
-def _row(entry: osv.Vulnerability) -> Advisory:
-    return Advisory(
-        id=entry.id,
-        summary=entry.summary,
-        aliases=entry.aliases,
-        published_at=entry.published_at,
-        modified_at=entry.modified_at,
-        withdrawn_at=entry.withdrawn_at,
-        cvss_vector=entry.vector,
-        cvss_score=entry.score,
-        cvss_rating=entry.rating,
-        references=tuple(Reference(type=kind, url=url) for kind, url in entry.references),
-        affected=tuple(
-            AffectedPackage(
-                repository=one.repository,
-                package=one.package,
-                ranges=tuple(
-                    AdvisoryRange(introduced=each.introduced, fixed=each.fixed, last=each.last)
-                    for each in one.ranges
-                ),
-                versions=one.versions,
-                location=one.location,
-            )
-            for one in entry.affected
-        ),
-    )
 
 
 def list_all(view: View) -> list[Advisory]:
@@ -339,9 +280,10 @@ def list_all(view: View) -> list[Advisory]:
 
 
 def of_package(view: View, repository: str, name: str) -> list[Advisory]:
-    """The advisories about a package that are not withdrawn, by id."""
-    found = view.find(Advisory, "package", f"{repository}/{name}")
-    return [row for row in found if row.withdrawn_at is None]
+    """The advisories about a package that are not withdrawn, by id, with its own ratings."""
+    package = f"{repository}/{name}"
+    found = view.find(Advisory, "package", package)
+    return [statements.described_for(row, package) for row in found if row.withdrawn_at is None]
 
 
 def affects(row: Advisory, release: Release) -> bool:

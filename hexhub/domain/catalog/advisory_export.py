@@ -5,53 +5,84 @@ from __future__ import annotations
 from collections.abc import Set
 from typing import Any
 
+from hexhub.domain.catalog import advisory_statements
 from hexhub.formats.dependencies import package_urls
-from hexhub.schema import PUBLIC, Advisory, AdvisoryRange, AffectedPackage
+from hexhub.schema import PUBLIC, Advisory, AdvisoryDescription, AdvisoryRange, AffectedPackage
+
+
+def named_packages(row: Advisory, repository: str) -> set[str]:
+    """Return the packages of a repository that an advisory affects, or once affected."""
+    prefix = f"{repository}/"
+    names = (*row.packages, *row.former_packages)
+    return {name.removeprefix(prefix) for name in names if name.startswith(prefix)}
 
 
 def to_osv(
-    row: Advisory, upstream: str, names: Set[str], *, namespace: str = PUBLIC
-) -> dict[str, Any] | None:
-    """Return the part of an advisory about the packages `names` of an upstream, if there is one.
+    row: Advisory, repository: str, names: Set[str], *, namespace: str = PUBLIC
+) -> list[dict[str, Any]]:
+    """Return an advisory's effect on the packages `names`, as one record for each description.
 
-    `namespace` is the repository that its package URLs name.
+    A package that is no longer affected has an entry without versions, which also clears it on an
+    earlier release. `namespace` is the repository that the package URLs name.
     """
-    record: dict[str, Any] = {"id": row.id, "modified": row.modified_at}
-    if row.withdrawn_at is not None:
-        record["withdrawn"] = row.withdrawn_at
-        if not row.affected:  # the importing hub may have the rest
-            return record
-    entries = [one for one in row.affected if one.repository == upstream and one.package in names]
-    if not entries:
-        return None
-    omitted = {one.package for one in row.affected} - {one.package for one in entries}
+    selected = sorted(name for name in named_packages(row, repository) if name in names)
+    if not selected:
+        return []
+    effects = advisory_statements.effects_of(row)
+    groups: dict[AdvisoryDescription, list[AffectedPackage]] = {}
+    cleared = []
+    for name in selected:
+        if effect := effects.get(f"{repository}/{name}"):
+            groups.setdefault(effect.description, []).extend(effect.affected)
+        else:
+            cleared.append(AffectedPackage(repository=repository, package=name))
+    # The row's own text may be about another repository.
+    blank = AdvisoryDescription(
+        summary=row.id, published_at=row.published_at, cvss_rating=row.cvss_rating
+    )
+    groups.setdefault(next(iter(groups), blank), []).extend(cleared)
+    # An earlier release applies the last record's rating to every package.
+    order = sorted(groups, key=advisory_statements.severity)
+    return [_record(row, each, groups[each], namespace) for each in order]
+
+
+def unattached_withdrawal(row: Advisory) -> dict[str, Any] | None:
+    """Return a withdrawal whose packages are unknown here. The importing hub may know them."""
+    is_unattached = row.withdrawn_at and not row.affected and not row.former_packages
+    return _header(row) if is_unattached else None
+
+
+def _header(row: Advisory) -> dict[str, Any]:
+    withdrawal = {"withdrawn": row.withdrawn_at} if row.withdrawn_at else {}
+    return {"id": row.id, "modified": row.modified_at, **withdrawal}
+
+
+def _record(
+    row: Advisory, about: AdvisoryDescription, entries: list[AffectedPackage], namespace: str
+) -> dict[str, Any]:
+    included = {one.package for one in entries}
+    omitted = {name.partition("/")[2] for name in (*row.packages, *row.former_packages)} - included
 
     def is_safe(text: str) -> bool:
         """Free text may name a package that the export must not disclose."""
         return not any(name in text.lower() for name in omitted)
 
-    return record | {
-        "published": row.published_at,
-        "summary": row.summary if is_safe(row.summary) else row.id,
-        "aliases": row.aliases,
-        "severity": [{"type": _score_type(row.cvss_vector), "score": row.cvss_vector}]
-        if row.cvss_vector
-        else [],
+    vector = about.cvss_vector
+    return _header(row) | {
+        "published": about.published_at,
+        "summary": about.summary if is_safe(about.summary) else row.id,
+        "aliases": about.aliases,
+        "severity": [{"type": _score_type(vector), "score": vector}] if vector else [],
         "database_specific": {
-            "severity": row.cvss_rating,
-            "partial": len(entries) < sum(one.repository == upstream for one in row.affected),
+            "severity": about.cvss_rating,
+            "partial": included < named_packages(row, entries[0].repository),
+            "hexhub_revised": row.revised_at,
         },
         "references": [
-            {"type": each.type, "url": each.url} for each in row.references if is_safe(each.url)
+            {"type": each.type, "url": each.url} for each in about.references if is_safe(each.url)
         ],
         "affected": [_entry(one, namespace) for one in entries],
     }
-
-
-def is_partial(record: dict[str, Any]) -> bool:
-    """Whether an exported record lacks some of the upstream's affected packages."""
-    specific = record.get("database_specific")
-    return isinstance(specific, dict) and bool(specific.get("partial"))
 
 
 def _score_type(vector: str) -> str:

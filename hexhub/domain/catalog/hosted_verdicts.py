@@ -8,7 +8,7 @@ from datetime import datetime
 from cluster import View
 from hexhub.domain.catalog import registry
 from hexhub.domain.rules import evaluation
-from hexhub.domain.rules.release_rules import Blocked, RuleSet, Verdict
+from hexhub.domain.rules.release_rules import Blocked, RuleSet, Verdict, for_repository
 from hexhub.formats.repository import registry as wire
 from hexhub.schema import PUBLIC, Package
 
@@ -34,6 +34,13 @@ def of_package(view: View, rules: RuleSet, package: wire.RegistryPackage, now: d
     if package.repository == PUBLIC:
         return {}
     return evaluation.blocked(rules, _with_licenses(view, package), now)
+
+
+def blocked_releases(view: View, repository: str, name: str, now: datetime) -> Blocked:
+    """Like `of_package`, with the stored rules, for a package that need not exist."""
+    rules = for_repository(view, repository)
+    package = registry.package(view, repository, name, dependencies=False) if rules.rules else None
+    return of_package(view, rules, package, now) if package else {}
 
 
 def _with_licenses(view: View, package: wire.RegistryPackage) -> wire.RegistryPackage:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import chain
 from typing import Any
 
 from cluster import Transaction, View
@@ -14,7 +15,26 @@ from hexhub.domain.rules import package_sources, release_rules
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.formats.repository import registry as wire
-from hexhub.schema import PUBLIC, Advisory, AuditRecord, NamedUpstream, Organization, Package
+from hexhub.formats.repository.export_facts import (
+    FORMAT,
+    REASON_LENGTH_MAX,
+    ExportFacts,
+    PackageFacts,
+    ReleaseFact,
+    State,
+)
+from hexhub.schema import (
+    EXPIRY_REASON,
+    PUBLIC,
+    Advisory,
+    AuditRecord,
+    ExpiredRelease,
+    NamedUpstream,
+    Organization,
+    Package,
+    Release,
+    Removed,
+)
 
 ACTION = "registry.export"
 LIFETIME = timedelta(days=1)
@@ -93,11 +113,9 @@ def is_mirrored(view: View, locked: LockedRelease) -> bool:
 
 def blocked_releases(view: View, export: Export, name: str) -> release_rules.Blocked:
     """Return the releases of a package that the export omits because of a rule."""
-    rules = release_rules.for_repository(view, export.repository)
-    if export.include_blocked or not rules.rules:
+    if export.include_blocked:
         return {}
-    package = registry.package(view, export.repository, name, dependencies=False)
-    return hosted_verdicts.of_package(view, rules, package, export.now) if package else {}
+    return hosted_verdicts.blocked_releases(view, export.repository, name, export.now)
 
 
 def build_entry(view: View, export: Export, name: str, versions: Collection[str]) -> bytes:
@@ -138,5 +156,49 @@ def build_lists(
     return (
         wire.join(names, repository),
         wire.join(versions, repository),
-        list(filter(None, records)),
+        list(chain.from_iterable(records)),
+    )
+
+
+def build_facts(
+    view: View, export: Export, names: Collection[str], is_complete: bool
+) -> ExportFacts:
+    """Return the unfiltered facts of these packages, and with `is_complete` of all removed ones."""
+    repository, covered = export.repository, set(names)
+    if is_complete:
+        covered.update(row.package for row in view.scan(Removed, repository))
+    records = (
+        advisory_export.to_osv(row, repository, covered, namespace=repository)
+        for row in view.scan(Advisory)
+    )
+    return ExportFacts(
+        format=FORMAT,
+        packages={name: _package_facts(view, export, name) for name in sorted(covered)},
+        advisories=list(chain.from_iterable(records)),
+    )
+
+
+def _package_facts(view: View, export: Export, name: str) -> PackageFacts:
+    key = export.repository, name
+    if view.get(Removed, *key, "") is not None:
+        return PackageFacts(exported_at=export.now, removed=True)
+    releases = {
+        row.version: ReleaseFact(state="expired" if row.reason == EXPIRY_REASON else "removed")
+        for row in view.scan(Removed, *key)
+    }
+    for expired in view.scan(ExpiredRelease, *key):
+        releases[expired.version] = _release_fact(expired.release, "expired", None)
+    if view.get(Package, *key) is not None:
+        blocked = blocked_releases(view, export, name)
+        for row in view.scan(Release, *key):
+            releases[row.version] = _release_fact(row, "published", blocked.get(row.version))
+    return PackageFacts(exported_at=export.now, releases=releases)
+
+
+def _release_fact(row: Release, state: State, block: release_rules.Verdict | None) -> ReleaseFact:
+    return ReleaseFact(
+        state=state,
+        checksum=row.outer_checksum.hex(),
+        retirement=(row.retirement.reason, row.retirement.message) if row.retirement else None,
+        blocked=block.why[:REASON_LENGTH_MAX] if block else None,
     )

@@ -96,7 +96,10 @@ REPORTED = (
         (mirror_settings.MIRROR,),
         is_used=lambda view: mirror_settings.current(view) != mirror_settings.NO_OVERRIDES,
     ),
-    Exclusion("packages and owners", (s.Package, s.Release, s.Owner, s.StagedRelease)),
+    Exclusion(
+        "packages and owners",
+        (s.Package, s.Release, s.Owner, s.StagedRelease, s.ImportedPackage, s.ImportedRelease),
+    ),
     Exclusion(
         "removed releases and names",
         (s.Removed, s.ExpiredRelease, s.FormerName, "former_upstreams"),

@@ -126,7 +126,7 @@ class MovePackage(batches.Operation, frozen=True, kw_only=True):
         if self.after and not batch.has_more:
             self._update_copies(tx, batch)
         if not batch.has_more:
-            for advisory in batch.take(advisories.extended_to(tx, *key, self.target)):
+            for advisory in batch.take(advisories.extended_to(tx, *key, self.target, batch.now)):
                 tx.put(advisory)
         if batch.has_more:
             return replace(self, after=after)

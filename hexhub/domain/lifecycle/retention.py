@@ -28,6 +28,7 @@ from hexhub.errors import Errors, Invalid, Malformed, NotFound
 from hexhub.formats.packages.version import is_stable, sort_key
 from hexhub.formats.text.spelling import one_of, suggestion
 from hexhub.schema import (
+    EXPIRY_REASON,
     PUBLIC,
     ExpiredRelease,
     Package,
@@ -372,7 +373,7 @@ def purge_expired(tx: Transaction, now: datetime) -> int:
                 repository=row.repository,
                 package=row.package,
                 version=row.version,
-                reason="expired by a retention policy",
+                reason=EXPIRY_REASON,
                 objects=objects.erasable_checksums(row),
                 removed_at=now,
             )

@@ -91,6 +91,7 @@ ROUTES = {
     "GET /package-export/releases": Behavior(Scope.NODE_STATE),
     "GET /package-export/object": Behavior(Scope.NODE_STATE),
     "POST /package-export/entry": Behavior(Scope.NODE_STATE, idempotent=True),
+    "POST /package-export/facts": Behavior(Scope.NODE_STATE, idempotent=True),
     "POST /package-export/lists": Behavior(Scope.NODE_STATE, idempotent=True),
     "GET /retention/{repository}": Behavior(job="retention show"),
     "PUT /retention/{repository}": Behavior(job="retention set"),
@@ -101,6 +102,8 @@ ROUTES = {
     "POST /secrets/scan": Behavior(idempotent=True),  # starts its own job, with the same key
     "POST /jobs/{id}/stop": Behavior(idempotent=True),
     "POST /import/release": Behavior(idempotent=True),
+    "POST /import/facts": Behavior(idempotent=True),
+    "POST /import/retirement/remove": Behavior(idempotent=True),
     "POST /import/advisories": Behavior(idempotent=True),
     "POST /import/docs": Behavior(idempotent=True),
     "POST /import/owner": Behavior(idempotent=True),

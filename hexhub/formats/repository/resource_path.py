@@ -17,6 +17,10 @@ NAME_MAX = 255  # characters
 PATH_MAX = 1024
 ADVISORIES_FILE = "hexhub-advisories.json"
 """The OSV records beside an exported static registry. Clients do not request this file."""
+FACTS_FILE = "hexhub-export.json"
+"""The security facts beside an exported static registry; see `export_facts.py`."""
+EXPORT_STATE = ".hexhub-export"
+"""The folder at the root of an export that records its files."""
 SIGNING_KEYS = "keys/signing"
 KEY_LISTS = ("keys/intermediate", SIGNING_KEYS)
 """The chain from hex.pm's root keys to its signing keys. Organizations share those at the root."""

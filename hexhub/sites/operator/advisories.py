@@ -7,6 +7,8 @@ from typing import Any
 
 from aiohttp.web import StreamResponse
 
+from cluster import View
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import advisories
 from hexhub.domain.projects import accepted_advisories
@@ -14,6 +16,7 @@ from hexhub.errors import Invalid, Malformed
 from hexhub.formats.advisories import osv
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.schema import Advisory
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
 from hexhub.sites.operator.specs import Query, Spec
@@ -34,37 +37,39 @@ async def read_advisories(given: list[Any]) -> list[osv.Vulnerability]:
 
 
 @routes.post("/advisories", allow=WRITE)
-@Spec(returns="{read: int, changed: [str]}")
+@Spec(returns="{read: int, changed: [str], warnings: {'*': str}}")
 async def put(call: Call, *, advisories_: list[Any]) -> object:
     """Store the advisories in `advisories`: all of them, or none when one is invalid."""
     entries = await read_advisories(advisories_)
-    changed = await call.hub.store.transact(
-        advisories.put, operator_origin(call), entries, call.now, call.hub.url
+    changed, warnings = await call.hub.store.transact(
+        advisories.put_and_explain, operator_origin(call), entries, call.now, call.hub.url
     )
-    return {"read": len(entries), "changed": changed}
+    return {"read": len(entries), "changed": changed, "warnings": warnings}
 
 
 @routes.get("/advisories", allow=READ)
 @Spec(
-    returns="[{id: str, summary: str, rating: str|null, packages: [str], withdrawn: bool}]",
+    returns="""[{id: str, summary: str, rating: str|null, packages: [str], withdrawn: bool,
+    sources: [str]}]""",
     paginated=True,
 )
 async def index(call: Call) -> StreamResponse:
     """Every stored advisory."""
-    with call.hub.store.view() as view:
-        return list_response(
-            call,
-            [
-                {
-                    "id": row.id,
-                    "summary": row.summary,
-                    "rating": row.cvss_rating,
-                    "packages": row.packages,
-                    "withdrawn": row.withdrawn_at is not None,
-                }
-                for row in advisories.list_all(view)
-            ],
-        )
+    return list_response(call, await table_scans.read_in_thread(call.hub.store, _summarize))
+
+
+def _summarize(view: View) -> list[dict[str, object]]:
+    return [
+        {
+            "id": row.id,
+            "summary": row.summary,
+            "rating": row.cvss_rating,
+            "packages": row.packages,
+            "withdrawn": row.withdrawn_at is not None,
+            "sources": sorted({each.source for each in row.migrated().statements}),
+        }
+        for row in view.scan(Advisory)
+    ]
 
 
 @routes.get("/accepted-advisories/{organization}", allow=READ)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import asdict
+from datetime import datetime
 from typing import Any
 
 from cluster import Store
 from hexhub.derived import table_scans
-from hexhub.domain.catalog import advisory_import
-from hexhub.domain.publishing import import_history, imports
+from hexhub.domain.catalog import advisories, advisory_import, hosted_verdicts
+from hexhub.domain.publishing import import_history, imported_facts, imports, releases
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Owner, Package, Release
@@ -32,7 +33,8 @@ routes = Routes(operator_pipeline)
 @Spec(
     returns="""{owners: {'*': str}, releases: {'*': {outer: str, inner: str,
     dependencies: {'*': str}, retired: bool, reason: str|null, message: str|null,
-    docs: str|null}}, missing_objects: [str], changes: {moved_to: str|null, reverted: [str],
+    docs: str|null, blocked: bool}}, facts: object|null, advisories: [str],
+    missing_objects: [str], changes: {moved_to: str|null, reverted: [str],
     published: [str], retirements: [str], docs: [str], owners: [str], imported_owners: [str],
     transferred: bool, stand_in: str|null}}""",
     query={"repository": str | None},
@@ -41,8 +43,11 @@ async def show_package(call: Call, *, package: Query[str]) -> object:
     """Return the releases and owners of `package`, and the `changes` that no import made.
 
     `missing_objects` has the checksums of its tarballs and docs that are missing or damaged.
+    `facts` are those of the newest imported package export.
     """
-    value = await asyncio.to_thread(_read, call.hub.store, target_repository(call), package)
+    value = await asyncio.to_thread(
+        _read, call.hub.store, target_repository(call), package, call.now
+    )
     checksums = [
         each[part]
         for each in value["releases"].values()
@@ -57,14 +62,19 @@ async def show_package(call: Call, *, package: Query[str]) -> object:
     return value | {"missing_objects": missing}
 
 
-def _read(store: Store, repository: str, name: str) -> dict[str, Any]:
+def _read(store: Store, repository: str, name: str, now: datetime) -> dict[str, Any]:
     with store.view() as view:
         # Without a package, the remaining releases are being moved or removed.
         exists = view.get(Package, repository, name) is not None
-        releases = view.scan(Release, repository, name) if exists else ()
+        rows = view.scan(Release, repository, name) if exists else ()
         changes = asdict(import_history.read(view, repository, name))
+        blocked = hosted_verdicts.blocked_releases(view, repository, name, now)
         return {
-            "releases": {each.version: _release(each) for each in releases},
+            "releases": {
+                each.version: _release(each) | {"blocked": each.version in blocked} for each in rows
+            },
+            "facts": imported_facts.read(view, repository, name),
+            "advisories": [row.id for row in advisories.of_package(view, repository, name)],
             "owners": {each.username: each.level for each in view.scan(Owner, repository, name)},
             "changes": {
                 key: sorted(value) if isinstance(value, set) else value
@@ -116,9 +126,30 @@ async def import_advisories(call: Call, *, advisories_: list[Any]) -> object:
     """Apply OSV records to the hosted packages of a repository, and to no other package."""
     repository, entries = target_repository(call), await read_advisories(advisories_)
     changed, differences = await call.hub.store.transact(
-        advisory_import.apply, operator_origin(call), repository, entries, call.now
+        advisory_import.apply_to_hosted, operator_origin(call), repository, entries, call.now
     )
     return {"read": len(entries), "changed": changed, "differences": differences}
+
+
+@routes.post("/import/facts", allow=WRITE)
+@Spec(returns="{state: str}", query={"repository": str | None}, audit=True)
+async def import_facts(call: Call, *, package: str, facts: dict[str, Any]) -> object:
+    """Store a package's entry from `hexhub-export.json`, unless the hub has a newer one."""
+    key = target_repository(call), package
+    parsed = await asyncio.to_thread(imported_facts.parse, package, facts, call.now)
+    while await call.hub.store.transact(imported_facts.store_batch, *key, parsed):
+        pass
+    return {"state": "imported"}
+
+
+@routes.post("/import/retirement/remove", allow=WRITE)
+@Spec(returns="{state: str}", query={"repository": str | None})
+async def remove_retirement(call: Call, *, package: str, version: str) -> object:
+    """Undo the retirement of `package` `version`, because the source has undone it."""
+    await call.hub.store.transact(
+        releases.unretire, import_origin(call), target_repository(call), package, version, call.now
+    )
+    return {"state": "removed"}
 
 
 @routes.post("/import/owner/remove", allow=WRITE)

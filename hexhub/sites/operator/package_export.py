@@ -21,7 +21,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.specs import BYTES, Query, Spec
+from hexhub.sites.operator.specs import BYTES, Query, Spec, json_response
 from hexhub.sites.shared.projects import projects_locks
 from hexhub.storage import open_referenced
 from hexhub.storage.damage import Damaged
@@ -166,6 +166,21 @@ async def sign_lists(call: Call, *, packages_: dict[str, str]) -> object:
         "versions": await _sign(call, versions),
         "advisories": advisories,
     }
+
+
+@routes.post("/package-export/facts", allow=WRITE)
+@Spec(returns="{format: int, packages: {'*': object}, advisories: [object]}", query=EXPORT)
+async def read_facts(call: Call, *, packages_: list[str], complete: bool) -> StreamResponse:
+    """Return the advisories, retirements and removals of `packages`, whatever the rules block.
+
+    `complete` adds the repository's removed packages.
+    """
+    export = _find_export(call)
+    await call.hub.store.barrier()  # the facts must be at least as new as their date
+    facts = await read_in_thread(
+        call.hub.store, package_export.build_facts, export, packages_, complete
+    )
+    return await asyncio.to_thread(json_response, facts)
 
 
 def _find_export(call: Call) -> package_export.Export:

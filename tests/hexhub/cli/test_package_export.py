@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import json
 import random
+import re
 import shutil
 import sqlite3
 from contextlib import closing
@@ -14,9 +15,10 @@ import pytest
 
 from hexhub.cli.packages.package_export import directory
 from hexhub.cli.packages.package_export.source import ExportSource
+from hexhub.domain.catalog import advisories
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope, registry as wire
-from hexhub.formats.repository.resource_path import ADVISORIES_FILE
+from hexhub.formats.repository.resource_path import FACTS_FILE
 from hexhub.schema import AuditRecord
 from hexhub.storage.damage import Damaged
 from hexhub.storage.local import LocalBlob
@@ -91,9 +93,19 @@ class Site:
         path.write_bytes(content)
         return f"--lock={path}"
 
+    def set_advisory(self, record):
+        path = self.acme / FACTS_FILE
+        path.write_text(json.dumps(json.loads(path.read_text()) | {"advisories": [record]}))
+
     def files(self):
+        """Return the content of each file, without the time of the export."""
         paths = (each for each in self.folder.glob("repos/**/*") if each.is_file())
-        return {str(each.relative_to(self.folder)): each.read_bytes() for each in paths}
+        return {
+            str(each.relative_to(self.folder)): re.sub(
+                rb'"exported_at": "[^"]+"', b"", each.read_bytes()
+            )
+            for each in paths
+        }
 
     def stored(self, body):
         (path,) = self.node.data_dir.parent.rglob(sha256(body).hexdigest())
@@ -310,7 +322,7 @@ async def test_an_export_can_be_interrupted_after_every_write(site, monkeypatch,
         assert "acme/web 1.0.0" in site.releases(complete=False)
         await site.export()
         assert site.files() == expected
-    assert limit == 8
+    assert limit == 10
 
 
 async def test_foreign_files_are_neither_replaced_nor_deleted(site):
@@ -326,7 +338,11 @@ async def test_foreign_files_are_neither_replaced_nor_deleted(site):
     assert str(edited) in await site.export(code=5)
     edited.unlink()
     await site.export()
-    assert {path: body for path, body in site.files().items() if "acme" in path} == foreign
+    lists = ("names", "versions", "public_key", FACTS_FILE)
+    files = site.files().items()
+    assert {
+        path: body for path, body in files if "acme" in path and not path.endswith(lists)
+    } == foreign
 
 
 async def test_unsafe_directories_are_refused(site, tmp_path):
@@ -394,27 +410,47 @@ async def test_an_overtaken_export_changes_nothing(site, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("change", "difference"),
+    ("change", "ratings", "difference"),
     [
-        ({}, None),
-        ({"database_specific": {"severity": "LOW"}}, "another severity"),
-        ({"withdrawn": "2026-02-01T00:00:00Z"}, "not withdrawn"),
-        ({"withdrawn": "2026-02-01T00:00:00Z", "affected": []}, "not withdrawn"),
-        ({"modified": "2025-01-01T00:00:00Z"}, "does not apply to core"),
+        ({}, ["high"], None),
+        ({"database_specific": {"severity": "LOW"}}, ["low"], None),
+        ({"withdrawn": "2026-02-01T00:00:00Z"}, [], None),
+        ({"withdrawn": "2026-02-01T00:00:00Z", "affected": []}, [], "not withdrawn"),
+        ({"modified": "2025-01-01T00:00:00Z"}, ["high"], None),
     ],
 )
-async def test_an_import_leaves_the_advisories_of_other_packages_intact(site, change, difference):
+async def test_an_import_leaves_the_advisories_of_other_packages_intact(
+    site, change, ratings, difference
+):
     await site.export()
     plug = {"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}
     await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY | {"affected": [plug]}]})
     record = ADVISORY | {"modified": "2026-02-01T00:00:00Z"} | change
-    (site.acme / ADVISORIES_FILE).write_text(json.dumps([record]))
+    site.set_advisory(record)
     output = await site.node("import", "static", str(site.acme), "--repository=acme", "--user=mara")
     (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
     assert (stored["rating"], stored["withdrawn"]) == ("high", False)
     assert "hexpm/plug" in stored["packages"]
     assert output.code == (10 if difference else 0)
     assert (difference or "no differences") in output.out
+    with site.node.hub.hub.store.view() as view:
+        assert [row.cvss_rating for row in advisories.of_package(view, "acme", "core")] == ratings
+
+
+@pytest.mark.parametrize(
+    ("change", "difference"),
+    [
+        ({"database_specific": {"severity": "LOW"}}, "has another severity for core"),
+        ({"withdrawn": "2026-02-01T00:00:00Z"}, "does not apply to core"),
+    ],
+)
+async def test_an_import_reports_an_advisory_that_the_hub_overrides(site, change, difference):
+    await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY]})
+    await site.export()
+    newer = ADVISORY | {"modified": "2026-02-01T00:00:00Z"} | change
+    await site.post(f"{ADMIN}/advisories", {"advisories": [newer]})
+    output = await site.node("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+    assert (output.code, difference in output.out) == (10, True), output
 
 
 async def test_an_import_ignores_the_advisory_file_of_another_tool(site):
@@ -440,17 +476,19 @@ async def test_a_deleted_package_of_a_rebar_lock_is_named_with_a_selected_reposi
     assert list(report["omitted"]) == ["repos/acme/tarballs/web-1.0.0.tar"]
 
 
-async def test_a_deleted_organization_leaves_no_directory_to_import(site):
+async def test_a_deleted_organization_leaves_no_release_to_import(site):
     await site.export()
     await site.post(f"{ADMIN}/orgs/acme/remove", {"reason": "Team dissolved"})
     await site.export()
-    assert [path.name for path in site.folder.glob("repos/*")] == ["hexpm"]
+    assert site.releases() == {"hexpm/open 1.0.0"}
+    output = await site.node("import", "static", str(site.acme), "--repository=acme", "--user=mara")
+    assert output.code == 0, "a hub without the organization can import every directory"
 
 
 async def test_an_import_refuses_an_advisory_that_is_dated_in_the_future(site):
     await site.export()
     record = ADVISORY | {"modified": "2999-01-01T00:00:00Z"}
-    (site.acme / ADVISORIES_FILE).write_text(json.dumps([record]))
+    site.set_advisory(record)
     output = await site.node("import", "static", str(site.acme), "--repository=acme", "--user=mara")
     assert output.code == 10
     assert "is dated in the future" in output.out
@@ -462,9 +500,7 @@ async def test_an_imported_date_hides_no_advisory_of_another_package(site, exist
     await site.export()
     if exists:
         await site.post(f"{ADMIN}/advisories", {"advisories": [ADVISORY]})
-    (site.acme / ADVISORIES_FILE).write_text(
-        json.dumps([ADVISORY | {"modified": "2026-02-01T00:00:00Z"}])
-    )
+    site.set_advisory(ADVISORY | {"modified": "2026-02-01T00:00:00Z"})
     command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
     assert (await site.node(*command)).code == 0
 
@@ -489,7 +525,7 @@ async def test_an_older_export_does_not_undo_the_correction_of_a_shared_advisory
     command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
 
     for record, expected in [(older, 0), (corrected, 1), (older, 1), (older, 1)]:
-        (site.acme / ADVISORIES_FILE).write_text(json.dumps([record]))
+        site.set_advisory(record)
         assert (await site.node(*command)).code == 0
         release = (await site.mara.get("/api/repos/acme/packages/core/releases/1.0.0")).value
         assert len(release.get("security_advisories", [])) == expected
@@ -500,9 +536,7 @@ async def test_an_older_export_does_not_undo_the_correction_of_a_shared_advisory
 )
 async def test_an_older_record_that_names_more_packages_does_not_undo_an_export(site, change):
     await site.export()
-    (site.acme / ADVISORIES_FILE).write_text(
-        json.dumps([ADVISORY | {"modified": "2026-02-01T00:00:00Z"}])
-    )
+    site.set_advisory(ADVISORY | {"modified": "2026-02-01T00:00:00Z"})
     command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
     assert (await site.node(*command)).code == 0
     (core,) = ADVISORY["affected"]
@@ -514,7 +548,7 @@ async def test_an_older_record_that_names_more_packages_does_not_undo_an_export(
         await site.post(f"{ADMIN}/advisories", {"advisories": [record]})
         (stored,) = (await site.mara.get(f"{ADMIN}/advisories")).value
         release = (await site.mara.get("/api/repos/acme/packages/core/releases/1.0.0")).value
-        assert "hexpm/plug" in stored["packages"]
+        assert ("hexpm/plug" in stored["packages"]) == ("withdrawn" not in change)
         assert ((stored["rating"], stored["withdrawn"]) == ("high", False)) == applies
         assert bool(release.get("security_advisories")) == applies
 
@@ -524,9 +558,7 @@ async def test_an_older_record_about_another_package_does_not_remove_an_exported
     plug = {"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}
     feed = {"advisories": [ADVISORY | {"affected": [plug]}]}
     await site.post(f"{ADMIN}/advisories", feed)
-    (site.acme / ADVISORIES_FILE).write_text(
-        json.dumps([ADVISORY | {"modified": "2026-02-01T00:00:00Z"}])
-    )
+    site.set_advisory(ADVISORY | {"modified": "2026-02-01T00:00:00Z"})
     command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
     assert (await site.node(*command)).code == 0
     await site.post(f"{ADMIN}/advisories", feed)
@@ -537,7 +569,7 @@ async def test_an_older_record_about_another_package_does_not_remove_an_exported
 async def test_an_export_does_not_lower_an_unrated_advisory_of_another_package(site):
     await site.export()
     low = {"modified": "2026-02-01T00:00:00Z", "database_specific": {"severity": "LOW"}}
-    (site.acme / ADVISORIES_FILE).write_text(json.dumps([ADVISORY | low]))
+    site.set_advisory(ADVISORY | low)
     command = ("import", "static", str(site.acme), "--repository=acme", "--user=mara")
     assert (await site.node(*command)).code == 0
     plug = {"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}

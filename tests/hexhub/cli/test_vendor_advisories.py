@@ -4,6 +4,7 @@ import json
 import tarfile
 
 import pytest
+from msgspec.structs import replace
 
 from hexhub.domain.catalog import advisories
 from tests.hexhub.formats.advisories.test_osv import advisory
@@ -103,8 +104,9 @@ async def import_export(inside, file):
 
 
 def stored(world):
+    """Return the rows as 0.6.0 stores them, without their sources."""
     with world.hub.hub.store.view() as view:
-        return advisories.list_all(view)
+        return [replace(row, statements=(), revised_at=None) for row in advisories.list_all(view)]
 
 
 async def test_export_carries_advisories_and_withdrawals_in_any_order(world, inside):
@@ -137,6 +139,8 @@ async def test_public_export_names_no_other_package(world, inside):
 async def test_import_replaces_only_the_entries_that_it_covers(world, inside, is_partial):
     others = ("pkg:hex/acme/core", "pkg:hex/oban/oban_pro")
     await import_advisory(inside, "pkg:hex/jason", "pkg:hex/unlisted", *others)
+    (row,) = stored(inside)
+    await inside.hub.hub.store.transact(lambda tx: tx.put(row))
     more = ["pkg:hex/unlisted"] * is_partial
     await import_advisory(
         world, "pkg:hex/jason", *more, fixed="1.0.0", modified="2026-03-01T00:00:00Z"

@@ -13,7 +13,7 @@ import re
 import secrets
 import sqlite3
 from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,7 +22,7 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import Failed
 from hexhub.formats.repository import resource_path
 
-STATE = ".hexhub-export"
+STATE = resource_path.EXPORT_STATE
 FOLDERS = ("tarballs", "docs", "packages")
 REPOSITORY_NAME = re.compile(r"[a-z0-9_]+")
 SETUP = """
@@ -34,6 +34,7 @@ SETUP = """
     CREATE TABLE IF NOT EXISTS files (
         repository, package, path, checksum, PRIMARY KEY (repository, package, path, checksum)
     ) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS covered (repository, package, PRIMARY KEY (repository, package));
     CREATE TEMP TABLE retained (repository, package, path, PRIMARY KEY (repository, package, path));
     COMMIT;
 """
@@ -150,6 +151,14 @@ class RegistryDirectory:
         query = "SELECT DISTINCT package FROM files WHERE repository = ? AND package != ''"
         return {row[0] for row in self._record.execute(query, (self.repository,))}
 
+    def cover(self, names: Iterable[str]) -> list[str]:
+        """Record selected packages, and return all that any export has selected."""
+        with self._record:
+            rows = ((self.repository, name) for name in names)
+            self._record.executemany("INSERT OR IGNORE INTO covered VALUES (?, ?)", rows)
+        query = "SELECT package FROM covered WHERE repository = ?"
+        return [row[0] for row in self._record.execute(query, (self.repository,))]
+
     def is_recorded(self, path: str) -> bool:
         """Whether an export wrote this path."""
         return bool(self._recorded_checksums(path))
@@ -225,19 +234,13 @@ class RegistryDirectory:
             with self._record:
                 self._record.execute(f"DELETE FROM files WHERE {ONE_FILE}", self._key(path))
 
-    def remove_empty_folders(self) -> None:
-        """Remove the repository's folders, except those that contain foreign files."""
-        for folder in (*(self._folder / name for name in FOLDERS), self._folder):
-            with suppress(OSError):
-                folder.rmdir()
-
     def _recorded_checksums(self, path: str) -> set[str]:
         rows = self._record.execute(f"SELECT checksum FROM files WHERE {ONE_FILE}", self._key(path))
         return {row[0] for row in rows}
 
     def _key(self, path: str) -> tuple[str, str, str]:
         """Validate a path, so that neither the hub nor the record can name one outside."""
-        if path == resource_path.ADVISORIES_FILE:
+        if path in (resource_path.ADVISORIES_FILE, resource_path.FACTS_FILE):
             return self.repository, "", path
         resource = resource_path.parse(path)
         if resource is None or resource.path != path:

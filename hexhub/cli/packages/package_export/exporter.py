@@ -63,11 +63,9 @@ def export_packages(
         selected = directory.repositories().union(locked if locks else populated)
         for name in [repository] if repository else sorted(selected):
             registry = directory.registry(name)
-            if name in source.repositories:  # otherwise, the organization was deleted
-                RepositoryExporter(source, registry, locked[name] if locks else None, report).run()
+            # A deleted organization leaves an empty registry, whose facts name its removals.
+            RepositoryExporter(source, registry, locked[name] if locks else None, report).run()
             report.deleted += (f"repos/{name}/{path}" for path in registry.prune())
-            if name not in source.repositories:
-                registry.remove_empty_folders()
     return report
 
 
@@ -93,7 +91,7 @@ class RepositoryExporter:
         self._repository = registry.repository
         self._locked = locked
         self._report = report
-        added = source.repositories[self._repository] if locked is None else locked
+        added = source.repositories.get(self._repository, ()) if locked is None else locked
         self._names = sorted(registry.packages().union(added))
         self._results: dict[str, _PackageResult] = {}
         self._progress = Progress(f"packages of {self._repository}")
@@ -105,6 +103,10 @@ class RepositoryExporter:
             lists, entries = self._export_until_consistent()
         finally:
             self._progress.end()
+        covered = self._registry.cover(self._names)
+        lists |= self._source.facts(
+            self._repository, covered, lists["versions"], is_complete=self._locked is None
+        )
         for path, content in lists.items():
             self._registry.write(path, content)
         self._registry.retain("", ["public_key", *lists])

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
+import click
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.failures import ConnectionFailed, is_unknown_route
+from hexhub.cli.common.failures import UPGRADE_ADVICE, ConnectionFailed, is_unknown_route
 from hexhub.cli.framework.node import STREAM_TIMEOUT_S, Failed, Options
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.dependencies import lockfile
 from hexhub.formats.repository import registry as wire
-from hexhub.formats.repository.resource_path import ADVISORIES_FILE, Resource
+from hexhub.formats.repository.resource_path import ADVISORIES_FILE, FACTS_FILE, Resource
 
 ROUTE = "/package-export"
 PAYLOAD_SIZE_MAX = 256 * 1024 * 1024
@@ -143,6 +145,29 @@ class ExportSource:
             files[ADVISORIES_FILE] = json.dumps(value["advisories"]).encode()
         self._verify(files["names"])
         return files, set(wire.decode_versions(self._verify(files["versions"])).packages)
+
+    def facts(
+        self, repository: str, names: list[str], versions: bytes, *, is_complete: bool
+    ) -> dict[str, bytes]:
+        """Return the facts file that belongs to this `versions` file, by its path."""
+        try:
+            value = self._options.request(
+                "POST",
+                f"{ROUTE}/facts",
+                query=self._query(repository),
+                body={"packages": names, "complete": is_complete},
+                timeout_s=STREAM_TIMEOUT_S,
+            )
+        except Failed as error:
+            if not is_unknown_route(error):
+                raise
+            lacking = "its removals, and the advisories of blocked releases"
+            click.echo(
+                f"hexhub: the export of {repository} lacks {lacking}; {UPGRADE_ADVICE}", err=True
+            )
+            return {}
+        value["versions_sha256"] = hashlib.sha256(versions).hexdigest()
+        return {FACTS_FILE: json.dumps(value).encode()}
 
     def _query(self, repository: str, **parameters: str) -> dict[str, str]:
         return {"export": self.id, "repository": repository, **parameters}

@@ -186,6 +186,9 @@ async def export_packages(probe):
     version, checksum = release["version"], release["tarball"]
     await probe.get(f"{path}/object?{query}&package=sec&version={version}&checksum={checksum}")
     await probe.post(f"{path}/entry?{query}", {"package": "sec", "versions": [version]})
+    facts = await probe.json("POST", f"{path}/facts?{query}", {"packages": ["sec"]})
+    body = {"package": "sec", "facts": facts["packages"]["sec"]}
+    await probe.post(f"{ADMIN}/import/facts?repository=acme", body)
     lists = await probe.json("POST", f"{path}/lists?{query}", {"packages": {"sec": version}})
     await probe.post(
         f"{ADMIN}/import/advisories?repository=acme", {"advisories": lists["advisories"]}

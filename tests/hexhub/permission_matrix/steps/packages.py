@@ -107,6 +107,7 @@ async def import_release(probe):
     await probe.post(f"{path}/release?repository=acme&user=boss", tarball)
     await probe.post(f"{path}/docs?repository=acme&package=sec&version=0.9.0", docs())
     await probe.post(f"{path}/retirement?repository=acme", release | RETIREMENT)
+    await probe.post(f"{path}/retirement/remove?repository=acme", release)
     repair = {"outer": sha256(tarball).hexdigest(), "dependencies": "acme/other"}
     await probe.post(f"{path}/dependencies?repository=acme", release | repair)
     await probe.post(f"{path}/owner/remove", {"package": "pub", "username": "writer"})
