@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from cluster import Node
@@ -114,7 +115,9 @@ class DirectorySchedule(Schedule):
 
     async def _create(self, source: write.Source, progress: Progress, rescan: bool) -> Outcome:
         path = await self.create_backup(source, progress)
-        return Outcome(at=source.now(), file=path.name, size=path.stat().st_size)
+        return Outcome(
+            at=source.now(), file=path.name, size=(await run_in_thread(path.stat)).st_size
+        )
 
     async def create_backup(
         self, source: write.Source, progress: Progress = ignore_progress
@@ -142,7 +145,7 @@ class DirectorySchedule(Schedule):
         await write.to_file(path, _with_progress(pieces, progress), reserve)
         if not missing:
             name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
-            await asyncio.to_thread(rename_durably, path, self.folder / name)
+            await run_in_thread(rename_durably, path, self.folder / name)
             path, self.last = self.folder / name, now
         await self._prune(folder, source)
         if missing:
@@ -166,7 +169,7 @@ class DirectorySchedule(Schedule):
         keep = await self._retention(folder, source)
         for old in entries[:-keep]:
             if old not in complete[-1:] and old.at != last:
-                await asyncio.to_thread((self.folder / old.name).unlink, missing_ok=True)
+                await run_in_thread(partial((self.folder / old.name).unlink, missing_ok=True))
 
     def find(self, name: str) -> Path:
         """The backup with this file name. Raises NotFound for every other name."""

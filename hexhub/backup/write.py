@@ -17,14 +17,12 @@ from pathlib import Path
 import msgspec
 
 from cluster import Node, Status, View
-from cluster.files import rename_durably
 from hexhub import __version__, empty_node, membership
 from hexhub.backup import (
     FORMAT,
     HEADER,
     MANIFEST,
     OBJECTS,
-    PART,
     SECRET,
     TABLES,
     FileSum,
@@ -32,6 +30,8 @@ from hexhub.backup import (
     Manifest,
     secret as backup_secret,
 )
+from hexhub.backup.folder import run_in_thread
+from hexhub.backup.part_file import PartFile
 from hexhub.backup.reserve import Reserve
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
@@ -46,6 +46,7 @@ from hexhub.storage.replica_cache import bulk_reads
 from hexhub.task_runner import for_each
 
 CHUNK = 1 << 20
+DISCARD_WAIT_S = 5.0
 GZIP = 31
 """zlib's setting for a gzip stream."""
 TABLES_LEVEL, OBJECTS_LEVEL = 1, 0
@@ -265,23 +266,15 @@ async def to_file(path: Path, pieces: AsyncIterator[bytes], reserve: Reserve | N
 
     Returns the bytes written. Raises StorageFull before the file would use the disk reserve.
     """
-    part = path.with_name(path.name + PART)
-    size = 0
+    file, size = PartFile(path, reserve), 0
     try:
-        with part.open("wb") as file:
-
-            def append(piece: bytes) -> None:
-                if reserve is not None:
-                    reserve.admit(piece)
-                file.write(piece)
-
-            os.fchmod(file.fileno(), 0o600)
-            async for piece in pieces:
-                size += len(piece)
-                await asyncio.to_thread(append, piece)
-            file.flush()
-            await asyncio.to_thread(os.fsync, file.fileno())
-        await asyncio.to_thread(rename_durably, part, path)
-    finally:
-        part.unlink(missing_ok=True)
+        await run_in_thread(file.create)
+        async for piece in pieces:
+            size += len(piece)
+            await run_in_thread(file.append, piece)
+        await run_in_thread(file.commit)
+    except BaseException:
+        with suppress(OSError):  # including the timeout: a mount that hangs must not delay a stop
+            await asyncio.wait_for(asyncio.shield(run_in_thread(file.discard)), DISCARD_WAIT_S)
+        raise
     return size

@@ -7,6 +7,7 @@ import io
 import os
 import sys
 import tarfile
+import threading
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from datetime import timedelta
@@ -311,6 +312,33 @@ async def test_a_backup_that_failed_leaves_no_file(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="No space"):
         await write.to_file(tmp_path / "b", broken())
     assert os.listdir(tmp_path) == []
+
+
+async def test_only_the_backup_threads_access_an_archive(tmp_path, monkeypatch):
+    threads = {}
+
+    def watch(owner, name):
+        original = getattr(owner, name)
+
+        def call(*arguments, **options):
+            threads[name] = threading.current_thread().name.partition("_")[0]
+            return original(*arguments, **options)
+
+        patch.setattr(owner, name, call)
+
+    async def pieces(error):
+        yield b"begun"
+        if error:
+            raise error
+
+    with monkeypatch.context() as patch:
+        for each in ((Path, "open"), (Path, "unlink"), (os, "fsync")):
+            watch(*each)
+        await write.to_file(tmp_path / "complete", pieces(None))
+        with pytest.raises(asyncio.CancelledError):
+            await write.to_file(tmp_path / "canceled", pieces(asyncio.CancelledError))
+    assert threads == dict.fromkeys(("open", "unlink", "fsync"), "backup-folder")
+    assert os.listdir(tmp_path) == ["complete"]
 
 
 def test_a_header_with_invalid_utf8_is_refused(tmp_path):
