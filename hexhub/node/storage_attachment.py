@@ -80,11 +80,14 @@ class StorageAttachment:
         self.is_confirmed = is_lacking is False
         if is_lacking is not None:  # a voter that stops must not end a detachment
             self._is_detached = is_lacking
-        if not self._is_detached:
-            return None
         if recorded in (None, self._location):
-            return f"{DETACHED} ({self._location})"
-        return f"the storage {self._location} lacks this hub's releases, which were in {recorded}"
+            return f"{DETACHED} ({self._location})" if self._is_detached else None
+        problem = (
+            f"the storage {self._location} lacks this hub's releases, which were in {recorded}"
+        )
+        if is_lacking is None:
+            return f"{problem}, and no reachable voter has them (start the other voters)"
+        return problem if is_lacking else None
 
     def _can_refill(self) -> bool:
         """Whether this is local storage, and other voters should have the objects on their disks."""

@@ -165,6 +165,29 @@ async def test_peers_refill_a_new_directory(cluster, tmp_path):
     await cluster.assert_served_by(second)
 
 
+@pytest.mark.release
+@pytest.mark.parametrize("remedy", ["the voter responds", "claim"])
+async def test_a_new_directory_waits_for_a_voter_with_the_releases(
+    cluster, tmp_path, monkeypatch, remedy
+):
+    async def no_response(*_):
+        return {}
+
+    first, second = members = await cluster.form({}, {})
+    await cluster.publish(first)
+    await check_ownership(members)
+    with monkeypatch.context() as outage:
+        outage.setattr(Inventory, "missing_on", no_response)
+        await second.restart(storage_path=str(tmp_path / "new"))
+        await check_ownership(members)
+        ownership = second.hub.files.collector.ownership
+        assert "start the other voters" in ownership.status.problem
+        assert (await cluster.try_publish(second)).status == 503
+        if remedy == "claim":
+            assert not (await ownership.claim()).detached
+    await cluster.publish(second)
+
+
 async def test_a_detached_member_among_correct_ones_reports_the_mismatch(cluster, s3_server):
     settings = await bucket_settings(s3_server)
     first, second = members = await cluster.form(settings, settings)
@@ -201,8 +224,13 @@ async def test_directories_are_detached_if_no_voter_has_the_releases(
     with monkeypatch.context() as outage:
         outage.setattr(Inventory, "missing_on", no_response)
         await asyncio.gather(*(member.start() for member in members))
-        assert await detached() == [False, False]
-        await cluster.publish(members[0])  # its object and markers must not confirm the directory
+        if mistake == "mistyped":
+            assert await detached() == [True, True]
+            assert (await cluster.try_publish(members[0])).status == 503
+        else:  # the recorded location may be a replaced disk
+            assert sorted(await detached()) == [False, True]
+            for member in members:  # an object and markers must not confirm the directory
+                assert (await cluster.try_publish(member)).status == 503
     assert await detached() == [True, True]
     with monkeypatch.context() as outage:
         outage.setattr(Inventory, "missing_on", no_response)
