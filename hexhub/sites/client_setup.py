@@ -108,9 +108,8 @@ def _organizations(view: View, actor: Actor) -> list[str]:
 def _sample_packages(hub: Hub, view: View) -> list[str]:
     """Return public packages with which a client can test its setup, even without the upstream."""
     hosted = [row.name for row in islice(view.scan(Package, PUBLIC), SAMPLES_MAX)]
-    rows = islice(hub.mirror.cached.scan(view, "packages/"), SAMPLES_MAX) if hub.mirror else ()
-    paths = (row.path.partition("/") for row in rows)
-    return hosted + [name for folder, _, name in paths if folder == "packages"]
+    rows = hub.mirror.cached.scan(view, prefix="packages/") if hub.mirror else ()
+    return hosted + [row.path.removeprefix("packages/") for row in islice(rows, SAMPLES_MAX)]
 
 
 def _describe_key(actor: Actor) -> str:

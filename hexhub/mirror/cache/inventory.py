@@ -30,9 +30,9 @@ class Inventory:
         """Return a package's tarballs by version."""
         return self._index.tarballs(name)
 
-    def scan(self, view: View, after: str = "") -> Iterator[CachedFile]:
-        """Lazily yield the files whose path follows `after`, for one page of a list."""
-        return self._index.scan(view, after)
+    def scan(self, view: View, after: str = "", prefix: str = "") -> Iterator[CachedFile]:
+        """Lazily yield the files below `prefix` whose path follows `after`, for one page of a list."""
+        return self._index.scan(view, after, prefix)
 
     def batches(self, prefix: str = "") -> AsyncIterator[list[CachedFile]]:
         """Yield the files below a prefix, without blocking the event loop."""
