@@ -30,6 +30,7 @@ class SourceFile(Record, kw_only=True):
     checksum: bytes
     size: int
     evicted: bool = False
+    prefetched: bool = False
     fetched_at: datetime
     used_at: datetime
 

@@ -101,6 +101,8 @@ def record_file(tx: Transaction, row: SourceFile, *, is_signed: bool) -> SourceF
         raise pin_mismatch(row.location)
     if before is not None and before.checksum == row.checksum and not before.evicted:
         return before
+    if before is not None:
+        row = msgspec.structs.replace(row, prefetched=before.prefetched)
     tx.put(row)
     return row
 
@@ -118,6 +120,12 @@ def record_uses(tx: Transaction, locations: Iterable[str], now: datetime) -> Non
     for location in locations:
         if (row := tx.get(SourceFile, location)) is not None:
             tx.put(msgspec.structs.replace(row, used_at=now))
+
+
+def mark_prefetched(tx: Transaction, location: str) -> None:
+    """Make the quota evict a file last."""
+    if (row := tx.get(SourceFile, location)) is not None:
+        tx.put(msgspec.structs.replace(row, prefetched=True))
 
 
 def evict_for_quota(tx: Transaction, locations: Iterable[str]) -> None:

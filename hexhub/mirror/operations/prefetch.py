@@ -68,7 +68,19 @@ async def fetch_release(
                 found = FileResult(found.path, "skipped", "it is optional, and not cached")
             if found.status != "missing":
                 results.append(found)
+    if mirror.rules.asks_for_licenses and not mirror.upstream.settings.offline:
+        results = [await _fetch_licenses(mirror, each) for each in results]
     return await _commit(mirror, results)
+
+
+async def _fetch_licenses(mirror: Mirror, result: FileResult) -> FileResult:
+    """A license rule evaluates an entry with the tarball of its newest release."""
+    folder, _, name = result.path.partition("/")
+    if folder == "packages" and result.status in ("fetched", "had"):
+        verdicts = await mirror.verdicts.of_package(await mirror.releases.cached_package(name))
+        if verdicts.error is not None:
+            return FileResult(result.path, "failed", f"its license is unknown: {verdicts.error}")
+    return result
 
 
 async def _commit(mirror: Mirror, results: list[FileResult]) -> list[FileResult]:

@@ -145,7 +145,7 @@ async def fetch_plan(
                 had = had or sources.files.cached(url, nif.checksum) is not None
             except NotAllowed:
                 continue
-        await sources.nif(package, nif)
+        await sources.mark_prefetched(await sources.nif(package, nif))
         return had
 
     results = []
@@ -170,7 +170,7 @@ async def fetch_file(sources: Sources, url: OutboundUrl) -> FileResult:
 
     async def fetch() -> bool:
         had = sources.files.cached(url) is not None
-        await sources.files.get(url)
+        await sources.mark_prefetched(await sources.files.get(url))
         return had
 
     return await _result(url.url, fetch)

@@ -7,6 +7,7 @@ from collections.abc import Hashable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import structlog
 from cachetools import LRUCache
 
 from cluster import Change, Record
@@ -121,6 +122,11 @@ class Sources:
             raise sources.NotAllowed(urls[0])
         raise cause
 
+    async def mark_prefetched(self, row: SourceFile) -> None:
+        """Make the quota evict a file last. Raises ClusterError."""
+        if not row.prefetched:
+            await self._store.transact(sources.mark_prefetched, row.location)
+
     async def repair(self, row: Record) -> None:
         """Replace the lost objects of a file or repository. Raises NotFound for any other row."""
         if isinstance(row, SourceRepository):
@@ -146,19 +152,25 @@ class Sources:
     async def _evict_files(self, size_max: int) -> None:
         rows = await table_scans.collect_rows(self._store, SourceFile)
 
-        def select() -> list[str]:
+        def select() -> list[SourceFile]:
             size, over = 0, []
             stored = (row for row in rows if not row.evicted)
-            for row in sorted(stored, key=lambda row: row.used_at, reverse=True):
+            for row in sorted(stored, key=lambda row: (row.prefetched, row.used_at), reverse=True):
                 if size + row.size > size_max:
-                    over.append(row.location)
+                    over.append(row)
                 else:
                     size += row.size
             return over
 
         over = await asyncio.to_thread(select)
         for start in range(0, len(over), BATCH_MAX):
-            await self._store.transact(sources.evict_for_quota, over[start : start + BATCH_MAX])
+            batch = [row.location for row in over[start : start + BATCH_MAX]]
+            await self._store.transact(sources.evict_for_quota, batch)
+        if count := sum(row.prefetched for row in over):
+            structlog.get_logger().warning(
+                "the mirror quota evicted prefetched NIFs or tools; raise it and prefetch them again",
+                count=count,
+            )
 
     async def close(self) -> None:
         """Cancel the downloads, and close the outbound connections."""

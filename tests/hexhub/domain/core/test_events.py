@@ -163,6 +163,7 @@ NOT_CHANGES = {
     "releases.FreePublicName": "follows from a change",
     "removals.RemovePackage": "follows from a change",
     "sources.evict_for_quota": "the mirror's own work",
+    "sources.mark_prefetched": "the mirror's own work",
     "sources.record_file": "the mirror's own work",
     "sources.record_access": "the mirror's own work",
     "sources.record_repository": "the mirror's own work",

@@ -5,7 +5,8 @@ import hashlib
 import pytest
 
 from hexhub.domain.core import cluster_version, objects
-from hexhub.mirror.sources import files
+from hexhub.formats.network import outbound_url
+from hexhub.mirror.sources import files, prefetch
 from hexhub.outbound import http_client
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.sources.world import with_source
@@ -121,6 +122,18 @@ async def test_file_above_the_quota_does_not_displace_older_files(world):
     await world.hub.hub.sources.task().step()
     world.origin.files.clear()
     assert [(await world.get(f"acme/{name}")).status for name in ("small", "large")] == [200, 404]
+
+
+async def test_the_quota_evicts_a_prefetched_file_last(world):
+    world.origin.files |= {"/acme/old": b"123", "/acme/new": b"456"}
+    hub = world.hub.hub
+    await prefetch.fetch_file(hub.sources, outbound_url.parse(f"{world.origin.url}/acme/old"))
+    world.wait()
+    await world.get("acme/new")
+    hub.registry.settings_override.quota = 5
+    await hub.sources.task().step()
+    world.origin.files.clear()
+    assert [(await world.get(f"acme/{name}")).status for name in ("old", "new")] == [200, 404]
 
 
 async def test_closed_hub_requires_a_key_also_for_cached_responses(tmp_path):

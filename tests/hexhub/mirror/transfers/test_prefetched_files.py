@@ -9,7 +9,8 @@ from structlog.testing import capture_logs
 from cluster import ClusterError
 from hexhub.domain.operations import cached_files
 from hexhub.schema import CachedFile
-from tests.hexhub.mirror.release_checks import gate, open_world, settle
+from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, settle
+from tests.support.locks import mix_lock
 
 NAMES = ("removed", "prefetched", "ordinary")
 REMOVED, PREFETCHED, ORDINARY = PATHS = [f"tarballs/{name}-1.0.0.tar" for name in NAMES]
@@ -90,3 +91,15 @@ async def test_every_member_reports_an_evicted_prefetch(world):
     for node in (voter, replica):
         await node.hub.hub.store.barrier()
         assert PREFETCHED in (await node("doctor")).out
+
+
+async def test_a_prefetched_entry_needs_no_download_for_a_license_rule(world):
+    world.upstream.publish("prefetched", "2.0.0")
+    node = await world.start("hub")
+    await add_rules(node, "license allow MIT")
+    (lock := world.folder / "mix.lock").write_bytes(mix_lock({"prefetched": "1.0.0"}))
+    done = await node("mirror", "add", "--lock", str(lock))
+    assert done.code == 0, done
+    world.upstream.requests.clear()
+    assert (await node.hub.nobody.get("/repo/packages/prefetched")).status == 200
+    assert not world.upstream.requests
