@@ -71,7 +71,7 @@ async def _select(
         if status.release is not None and _matches(locked, status.release.outer_checksum):
             return PUBLIC
         if status.state is State.UNDETERMINED and status.known.entry is None:
-            may_be_public = may_be_public or not await _is_unlisted(public, name)
+            may_be_public = may_be_public or not await public.names.is_unlisted(name)
         else:
             may_be_public = may_be_public or status.state is not State.ABSENT
     if not may_be_public and len(mirrors) == 1:
@@ -84,12 +84,6 @@ async def _select(
         if status.state is not State.ABSENT:
             possible.append(mirror)
     return PUBLIC if may_be_public else (possible or mirrors)[0].upstream.name
-
-
-async def _is_unlisted(mirror: Mirror, name: str) -> bool:
-    """Whether the cached list lacks a name. An offline hub never has better evidence."""
-    names = await mirror.names.cached_names()
-    return names is not None and name not in names
 
 
 def _matches(locked: LockedRelease, checksum: bytes | None) -> bool:

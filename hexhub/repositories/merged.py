@@ -5,17 +5,20 @@ A package never mixes releases from both sources. Tarballs are unchanged, so loc
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import partial
 
 from cachetools import LRUCache
 
 from hexhub.domain.operations.upstreams import UPSTREAMS_MAX
-from hexhub.domain.rules import package_sources
+from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.release_rules import Blocked
-from hexhub.errors import HubError
-from hexhub.formats.repository import registry as wire
+from hexhub.errors import HubError, Malformed
+from hexhub.formats.repository import partial_marks, registry as wire
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.releases import offline
@@ -33,6 +36,7 @@ from hexhub.schema import PUBLIC
 from hexhub.single_flight import SingleFlight
 
 MEMO_MAX = 5000
+NO_ENTRIES = ListEntries(wire.join((), PUBLIC))
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +94,8 @@ class MergedRepository:
             encode = partial(wire.encode_package, replace(package, releases=releases))
             is_large = len(releases) > OFF_LOOP_RELEASES
             payload = await files.on_thread(encode) if is_large else encode()
+        if offered is not None or partial_marks.is_partial(package):
+            payload = partial_marks.mark_package(payload)
         signed = Signed(source, signing.sign(payload, self._key.private))
         return self._memo.put(copy.row.path, signed)
 
@@ -113,14 +119,18 @@ class MergedRepository:
 
     async def list(self, path: str) -> MergedFile:
         """Return merged `names` or `versions`; only hosted packages if the mirror has no list."""
+        copy: CacheResult | None
         try:
             copy, entries = await self._mirror.verified.entries(path, patient=False)
         except HubError:
             if self._own is None:
                 raise
-            return MergedFile(await self._own.get(PUBLIC, path), None)
+            copy, entries = None, NO_ENTRIES
+        is_offline = self._mirror.upstream.settings.offline
+        is_partial = copy is None or copy.failed or is_offline or entries.is_partial
         source = (
-            copy.row.checksum,
+            copy and copy.row.checksum,
+            is_partial,
             self._mirror.active_rules.changes,
             self._mirror.names.changes,
             self._mirror.offline.revision,
@@ -129,11 +139,13 @@ class MergedRepository:
         cached = self._memo.get(path, source, self._mirror.now())
         if cached is None:
             cached = await self._signing.run(
-                (path, source), lambda: self._merge(path, entries, source)
+                (path, source), lambda: self._merge(path, entries, source, is_partial=is_partial)
             )
         return MergedFile(cached.resource, copy)
 
-    async def _merge(self, path: str, entries: ListEntries, source: tuple[object, ...]) -> Signed:
+    async def _merge(
+        self, path: str, entries: ListEntries, source: tuple[object, ...], *, is_partial: bool
+    ) -> Signed:
         entries = await self._mirror.offline.filter_index(path, entries)
         ours = await self._own.entries(PUBLIC, path) if self._own else {}
         hidden = self._mirror.names.withheld_among(entries)
@@ -148,12 +160,26 @@ class MergedRepository:
                 merged.pop(name, None)
             if rules.rules:
                 merged = rules.filter_index(path, merged)
+            if path == "names" and self._own:
+                with self._mirror.store.view() as view:
+                    _raise_dates(merged, upstream_names.last_hosted_dates(view, yields))
             merged |= retained
             payload = wire.join((merged[name] for name in sorted(merged)), self._name)
-            return signing.sign(payload, self._key.private)
+            mark = partial_marks.LIST_MARK if is_partial else b""
+            return signing.sign(mark + payload, self._key.private)
 
         resource = await self._mirror.verified.on_thread(build)
         return self._memo.put(path, Signed(source, resource))
+
+
+def _raise_dates(entries: dict[str, bytes], dates: Iterable[tuple[str, datetime]]) -> None:
+    """Date entries of `names` no earlier than `dates`. A branch rejects a date that decreases."""
+    for name, date in dates:
+        if name in entries:
+            with suppress(Malformed):
+                (entry,) = wire.decode_names(wire.join([entries[name]], PUBLIC)).packages
+                if entry.updated_at is None or entry.updated_at < date:
+                    entries[name] = wire.names_chunk(wire.NamesEntry(name, date))
 
 
 class ResignedRepositories:

@@ -47,6 +47,7 @@ class ListEvidence:
     entry: wire.VersionsEntry
     since: datetime
     at: datetime
+    is_partial: bool = False
 
     def listings(self) -> dict[str, ReleaseListing]:
         """Return what the list shows for each of its versions."""
@@ -106,7 +107,7 @@ class KnownPackage:
     @cached_property
     def revision(self) -> tuple[object, ...]:
         """A small, hashable value that differs whenever `entry` does."""
-        releases = self.releases.values() if self.facts else ()
+        releases = self.releases.values() if self.facts or self.is_contradicted else ()
         return (
             self.checksum,
             tuple(self.removed),
@@ -209,7 +210,7 @@ def _relevant_listings(
         version, listing = release.version, listings.get(release.version)
         known = records.facts.get(version)
         if listing is None:
-            if version in records.removals or (known and known.listing):
+            if version in records.removals or (known and known.listing and not listed.is_partial):
                 yield version, omitted
         elif (
             (known and known.listing)
@@ -255,6 +256,26 @@ def build(
     is_amended = len(releases) != len(signed.package.releases) or any(f for _, f in releases)
     entry = release_facts.with_flags(signed.package, releases)
     return replace(package, entry=entry, is_amended=is_amended, is_contradicted=is_contradicted)
+
+
+def with_list(known: KnownPackage, listed: ListEvidence) -> KnownPackage:
+    """Add what only the cached list shows, which is never stored.
+
+    A partial list omits uncached and removed releases alike. They count as contradicted until the
+    upstream confirms the entry again, which an offline hub does not do for a removed package.
+    """
+    known = replace(known, listed=listed.entry.versions)
+    if not (listed.is_partial and known.entry and known.as_of and known.as_of < listed.since):
+        return known
+    if not (omitted := known.releases.keys() - set(known.listed)):
+        return known
+    releases = tuple(
+        replace(each, contradiction=each.contradiction | Contradiction.UNLISTED)
+        if each.version in omitted
+        else each
+        for each in known.entry.releases
+    )
+    return replace(known, entry=replace(known.entry, releases=releases), is_contradicted=True)
 
 
 def _with_facts(release: wire.RegistryRelease, facts: ReleaseFacts) -> wire.RegistryRelease:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -71,19 +71,35 @@ def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
             and allowed.created_at <= package.created_at
         )
     )
-    has_predecessor = tx.get(FormerName, package.name) is not None
-    if is_fork and has_predecessor:
-        return  # a fork does not lift the protection of an earlier package
+    predecessor, now = tx.get(FormerName, package.name), max(now, package.updated_at)
+    if is_fork and predecessor:  # a fork does not lift the protection of an earlier package
+        tx.put(msgspec.structs.replace(predecessor, created_at=now))
+        return
     tx.put(
         FormerName(
             name=package.name,
             repository=package.repository,
             state=FORK if is_fork else WITHHELD,
             clash=package.clash,
-            unchecked_at=None if has_predecessor or allowed else package.unchecked_at,
+            unchecked_at=None if predecessor or allowed else package.unchecked_at,
             created_at=now,
         )
     )
+
+
+def last_hosted_dates(view: View, yielded: Iterable[str]) -> Iterator[tuple[str, datetime]]:
+    """Yield the latest date that `names` may have shown for each deleted or yielded package."""
+    for row in view.scan(FormerName):
+        yield row.name, row.created_at
+    for name in yielded:
+        if (package := view.get(Package, PUBLIC, name)) is not None:
+            yield name, package.updated_at
+
+
+def _renew_date(tx: Transaction, name: str, now: datetime) -> None:
+    """A public package that takes its name back must not be older than the upstream's in `names`."""
+    if (package := tx.get(Package, PUBLIC, name)) is not None and package.updated_at < now:
+        tx.put(msgspec.structs.replace(package, updated_at=now))
 
 
 def is_unrecorded(view: View, name: str) -> bool:
@@ -216,6 +232,7 @@ def allow(
     former = tx.get(FormerName, name)
     if former is not None and former.state == SERVED:  # the exception decides from now on
         tx.put(msgspec.structs.replace(former, state=WITHHELD))
+    _renew_date(tx, name, now)
     _record(tx, origin, "name.allow", now, name=name, repository=repository, wins=wins)
     return row
 
@@ -226,6 +243,7 @@ def disallow(tx: Transaction, origin: Origin, repository: str, name: str, now: d
     if row is None:
         raise NotFound(f"{repository}/{name} was not allowed")
     tx.delete(row)
+    _renew_date(tx, name, now)
     _record(tx, origin, "name.disallow", now, name=name, repository=repository)
 
 

@@ -798,6 +798,12 @@ class FileCache:
         """Whether a file is being downloaded or revalidated."""
         return path in self._fetches
 
+    def is_rolled_back(self, path: str) -> bool:
+        """Whether the upstream's file was rejected as a rollback, and it has not refused it since."""
+        row, absent_until = self._copies.get(path), self._absent.get(path)
+        is_refused = absent_until is not None and self.now() < absent_until
+        return row is not None and row.rejected_at is not None and not is_refused
+
     def clear_failure(self, path: str) -> None:
         """Clear a cached failure so that the next request retries."""
         self._failed.pop(path, None)

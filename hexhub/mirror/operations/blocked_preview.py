@@ -153,7 +153,8 @@ class _StoredCache:
             return None
         if self._versions is None:
             self._versions = ListEntries(await self._payload(row))
-        return ListEvidence(versions_entry(self._versions, name), row.fetched_at, row.fetched_at)
+        entry = versions_entry(self._versions, name)
+        return ListEvidence(entry, row.fetched_at, row.fetched_at, self._versions.is_partial)
 
     async def _payload(self, row: CachedFile) -> bytes:
         return self._trust().read(row, await self._read(row.checksum))

@@ -44,8 +44,7 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
         if unlisted and (mirror.copies.get(path) or mirror.names.withheld_among([file])):
             return FileResult(path, "obsolete", "its name is withheld")
         # This node no longer accepts the cached entry, so only the list can confirm a removal.
-        names = await mirror.names.cached_names() if unlisted and folder == "packages" else None
-        if names is not None and file not in names:
+        if unlisted and folder == "packages" and await mirror.names.is_unlisted(file):
             return FileResult(path, "obsolete", "the upstream removed it")
         return FileResult(path, "stale", str(error))
     if mirror.signature_failures.since(path) is not None:

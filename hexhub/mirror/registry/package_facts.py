@@ -8,7 +8,7 @@ Every read merges the cached entry and list with the stored records, and stores 
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Sequence, Set
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -56,14 +56,20 @@ class PackageFacts:
         lists = entry is not None and (lists or bool(self.store.get(name).removals))
         listed = await self._files.listed(name) if lists else None
         records = self.store.get(name)
-        source = (row and (row.checksum, row.retained), records, listed and listed.entry)
+        is_partial = listed is not None and listed.is_partial
+        source = (
+            row and (row.checksum, row.retained),
+            records,
+            listed and listed.entry,
+            is_partial,
+        )
         times = (entry and entry.at, listed and (listed.since, listed.at))
         memo = self._memo.get((name, lists))
         if memo is None or memo.source != source or memo.times not in (None, times):
             known = await self._observe(records, row, [entry] if entry else [], listed)
             if listed is not None:
-                known = replace(known, listed=listed.entry.versions)
-            can_expire = bool(records.removals or known.retained) or any(
+                known = known_package.with_list(known, listed)
+            can_expire = bool(is_partial or records.removals or known.retained) or any(
                 each.listing for each in known.facts.values()
             )
             memo = self._memo[name, lists] = _Memo(source, times if can_expire else None, known)
@@ -118,6 +124,30 @@ class PackageFacts:
                 package=records.name,
             )
         return known
+
+    def record_flags(self, rejected: wire.RegistryPackage) -> None:
+        """Record the flags of a correctly signed entry that may be a rollback. None is withdrawn."""
+        records, now = self.store.get(rejected.name), self._files.cache.now()
+        changed = []
+        for release in rejected.releases:
+            if flags := release_facts.flags_of(rejected, release, now):
+                blank, old = records.blank(release.version), records.facts.get(release.version)
+                new = release_facts.merge(old or blank, msgspec.structs.replace(blank, flags=flags))
+                if release_facts.differs(old, new):
+                    changed.append(new)
+        self.store.put(changed)
+
+    def record_existence(self, entry: EntryEvidence, versions: Set[str]) -> None:
+        """Record that an entry had these releases, so that their later removal is recognized."""
+        self.store.put(
+            msgspec.structs.replace(
+                self.store.blank(entry.package.name, release.version),
+                entry_at=entry.at,
+                flags=release_facts.flags_of(entry.package, release, entry.at),
+            )
+            for release in entry.package.releases
+            if release.version in versions
+        )
 
     def before_eviction(self, row: CachedFile) -> None:
         """Record the latest validation of an entry's flags, which only its row implies so far."""

@@ -24,6 +24,7 @@ from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.repository import registry as wire, resource_path
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.registry.signed_files import SignedFiles
+from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.schema import (
     PUBLIC,
     AllowedName,
@@ -170,7 +171,9 @@ class PrivateNames:
             return True  # without a list, the lookup would fail during an outage
         try:
             copy, entries = await self._files.entries("names")
-            return name in entries or (copy.failed and not self._upstream.settings.offline)
+            if self._upstream.settings.offline:
+                return name in entries
+            return copy.failed or not entries.proves_absent(name)
         except (NotFound, BadUpstreamResponse):
             return True
 
@@ -186,12 +189,14 @@ class PrivateNames:
     async def check_collision(self, name: str) -> str:
         """Whether the upstream has a name, which is not sent: `exists`, `none` or `unchecked`.
 
-        Cached files of any age prove that it has, and only a current list that it has not.
+        Cached files of any age prove that it has, and only a current, complete list that it has not.
         """
         if self._copies.get_any(f"packages/{name}") is not None:
             return "exists"
         entries, is_current = await self._listed_names()
-        return "exists" if name in (entries or ()) else "none" if is_current else "unchecked"
+        if entries is not None and is_current and entries.proves_absent(name):
+            return "none"
+        return "exists" if name in (entries or ()) else "unchecked"
 
     async def missing_names(self, names: set[str]) -> frozenset[str]:
         """Return the names that are absent upstream or withheld; empty without a list."""
@@ -199,19 +204,27 @@ class PrivateNames:
         if entries is None:
             return frozenset()
         hidden = self.withheld_among(names)
-        return frozenset(name for name in names if name not in entries or name in hidden)
+        return frozenset(name for name in names if entries.proves_absent(name) or name in hidden)
 
-    async def _listed_names(self) -> tuple[Mapping[str, bytes] | None, bool]:
+    async def _listed_names(self) -> tuple[ListEntries | None, bool]:
         """Return the best available `names`, and whether it is current."""
         settings = self._upstream.settings
         with suppress(TimeoutError, HubError):
             async with asyncio.timeout(settings.wait_s):
                 copy, entries = await self._files.entries("names")
                 return entries, settings.offline or not copy.failed
-        return await self.cached_names(), False
+        return await self._cached_list(), False
 
     async def cached_names(self) -> Mapping[str, bytes] | None:
         """Return the cached `names` without a request; None if it is missing or unreadable."""
+        return await self._cached_list()
+
+    async def is_unlisted(self, name: str) -> bool:
+        """Whether the cached `names` proves an absence. An offline hub has no better evidence."""
+        entries = await self._cached_list()
+        return entries is not None and entries.proves_absent(name)
+
+    async def _cached_list(self) -> ListEntries | None:
         row = self._copies.get("names")
         try:
             return await self._files.read_list(row) if row else None
@@ -242,6 +255,9 @@ class PrivateNames:
             # Behind an air gap, an unchecked package may have been in use for months.
             return None if offline else _updated_at(entries.get(name))
 
+        if entries.is_partial:
+            # The upstream hub may be paused or air-gapped, so neither package wins for good.
+            unchecked, former = [], [row for row in former if row.clash != "unchecked"]
         # An older list cannot show that a name was free.
         mine = [each for each in unchecked if each.name in entries or offline or not copy.failed]
         with self._store.view() as view:

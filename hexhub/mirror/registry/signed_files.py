@@ -18,6 +18,7 @@ from hexhub.errors import BadUpstreamResponse, HubError, SignatureFailure, Unrea
 from hexhub.formats.repository import registry as wire
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import CachePolicy, CacheResult, FileCache, Verified
+from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import SMALL, Fetched
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.list_entries import ListEntries
@@ -48,7 +49,9 @@ class SignedFiles:
         mirrored: FileCache,
         storage: Storage,
         small: SmallBlobs,
+        detection: HubDetection,
     ) -> None:
+        self._detection = detection
         self.index = copies
         self.cache = mirrored
         self._storage = storage
@@ -58,7 +61,9 @@ class SignedFiles:
         self._executor = ThreadPoolExecutor(1, "mirror")
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
         self._lists: dict[str, tuple[bytes, ListEntries]] = {}
-        self._listed: LRUCache[tuple[bytes, str], wire.VersionsEntry] = LRUCache(DECODED_MAX)
+        self._listed: LRUCache[tuple[bytes, str], tuple[wire.VersionsEntry, bool]] = LRUCache(
+            DECODED_MAX
+        )
         self._unreadable_until: dict[bytes, datetime] = {}
         self._reading = SingleFlight[bytes]()
         self._decoding = SingleFlight[wire.RegistryPackage]()
@@ -113,13 +118,16 @@ class SignedFiles:
                 return new, {}, None
             changed = new.changed_since(before)
             omitted = omitted_versions(before, new, changed) if path == "versions" else {}
+            if path == "versions" and new.is_partial:
+                return new, omitted, None  # only omissions reveal a rollback of this list
             # Packages that `names` no longer lists are confirmed removals.
-            compared = (name for name in changed if listed is None or name in listed)
+            compared = (n for n in changed if listed is None or not listed.proves_absent(n))
             try:
                 verification.refuse_list_rollback(
                     {name: before[name] for name in compared if name in before},
                     {name: new[name] for name in changed if name in new},
                     dated=path == "names",
+                    is_hub=self._detection.is_hub,
                 )
             except RolledBack as error:
                 return new, omitted, error
@@ -235,13 +243,15 @@ class SignedFiles:
         if row is None or (retry_at is not None and self.cache.now() < retry_at):
             return None
         try:
-            if (entry := self._listed.get((row.checksum, name))) is None:
-                entry = versions_entry(await self.read_list(row), name)
-                self._listed[row.checksum, name] = entry
+            if (found := self._listed.get((row.checksum, name))) is None:
+                versions = await self.read_list(row)
+                found = versions_entry(versions, name), versions.is_partial
+                self._listed[row.checksum, name] = found
         except HubError:  # each attempt may wait for the storage
             self._unreadable_until = {row.checksum: self.cache.now() + UNREADABLE_FOR}
             return None
-        return ListEvidence(entry, row.fetched_at, self.cache.validated_at(row))
+        entry, is_partial = found
+        return ListEvidence(entry, row.fetched_at, self.cache.validated_at(row), is_partial)
 
     async def entries(
         self, path: str, newer_than: datetime | None = None, *, patient: bool = True

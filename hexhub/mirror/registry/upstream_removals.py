@@ -19,13 +19,14 @@ from cachetools import LRUCache
 from hexhub.domain.operations import stored_facts
 from hexhub.domain.rules.known_package import EntryEvidence, KnownPackage, State
 from hexhub.errors import HubError, NotFound
-from hexhub.formats.repository import registry as wire, resource_path
+from hexhub.formats.repository import partial_marks, registry as wire, resource_path
+from hexhub.mirror.cache.rejections import LISTS
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.upstream import AccessDenied
 from hexhub.mirror.registry.package_facts import PackageFacts
 from hexhub.mirror.registry.signed_files import SignedFiles
 from hexhub.mirror.signatures import verification
-from hexhub.mirror.signatures.signed_lists import ListedPackage
+from hexhub.mirror.signatures.signed_lists import ListedPackage, Unchecked
 from hexhub.mirror.signatures.verification import RolledBack, Unretired
 from hexhub.schema import PUBLIC, CachedFile, ReleaseListing, UpstreamRemoval
 
@@ -93,19 +94,40 @@ class UpstreamRemovals:
         """Note that the upstream serves only these versions, and return its list entries."""
         # A repeated response must not suspend a contradiction while the lists are fetched.
         if (known := self._current_dispute(name)) is None or known.served != served:
-            self._note_served(name, served, None)
-        listed = await self._listed(name)
-        self._note_served(name, served, listed)
+            self._note_served(name, served, frozenset())
+        try:
+            listed = await self._listed(name)
+        except HubError as error:
+            await self._contradict_without_lists(name, served, error)
+            raise
+        self._note_served(name, served, _versions(listed))
         return listed
 
-    def _note_served(self, name: str, served: Set[str], listed: ListedPackage | None) -> None:
+    async def _contradict_without_lists(self, name: str, served: Set[str], error: HubError) -> None:
+        """Let rules block the releases that are no longer served, if a list is rejected or partial.
+
+        Such a list cannot confirm a removal, but it shows that the response is not an outage.
+        """
+        if not isinstance(error, Unchecked) and not any(map(self._mirrored.is_rolled_back, LISTS)):
+            return
+        with suppress(HubError):
+            if (row := self._copies.get(f"packages/{name}")) is not None:
+                cached = versions_of(await self._files.read_package(row))
+                if self._detection.is_hub:  # its lists still have the releases that it blocks
+                    self._note_served(name, served, cached)
+                else:
+                    facts = self._facts.store.get(name).facts.items()
+                    known = {v for v, each in facts if each.listing and not each.listing.listed}
+                    self.record_omitted({name: cached - served - known})
+
+    def _note_served(self, name: str, served: Set[str], listed: Set[str]) -> None:
         if (row := self._copies.get(f"packages/{name}")) is not None:
             checked_at = self._mirrored.checked_at(row)
-            self._disputes[name] = _Dispute(checked_at, served, _versions(listed))
+            self._disputes[name] = _Dispute(checked_at, served, listed)
             self._copies.invalidate(row.path)  # verdicts depend on disputes
-            versions = tuple(sorted(_versions(listed) - served))
+            versions = tuple(sorted(listed - served))
             is_expired = row.contradicted_at is not None and row.contradicted_at < checked_at
-            if listed is not None and (versions != row.contradicted or is_expired):
+            if listed and (versions != row.contradicted or is_expired):
                 since = self._mirrored.now() if versions else None
                 self._copies.put(
                     msgspec.structs.replace(row, contradicted=versions, contradicted_at=since)
@@ -179,6 +201,8 @@ class UpstreamRemovals:
 
         Each cached tarball was verified against a signed entry, which proves that it was listed.
         """
+        if partial_marks.is_partial(new):
+            return
         served = versions_of(new)
         missing = [
             msgspec.structs.replace(
@@ -193,6 +217,14 @@ class UpstreamRemovals:
             if missing and _versions(await self._dispute(new.name, served)) == served:
                 self.record(missing)
 
+    def record_replacement(self, old: EntryEvidence, new: EntryEvidence) -> None:
+        """Record the releases that a later entry omits. Only a complete one shows their removal."""
+        remaining = versions_of(new.package)
+        if partial_marks.is_partial(new.package):
+            self._facts.record_existence(old, versions_of(old.package) - remaining)
+        else:
+            self.record_missing(old, remaining, new.at)
+
     def record_missing(self, entry: EntryEvidence, remaining: Set[str], at: datetime) -> None:
         """Record the releases of a signed entry that were not among the `remaining` ones `at`."""
         self.record(
@@ -204,6 +236,12 @@ class UpstreamRemovals:
             for release in entry.package.releases
             if release.version not in remaining
         )
+        if partial_marks.is_partial(entry.package):  # the earlier entries had more releases
+            records = self._facts.store.get(name := entry.package.name)
+            seen = {v for v, each in records.facts.items() if each.entry_at and each.entry_at < at}
+            seen.update(v for v, row in self._copies.tarballs(name).items() if row.fetched_at < at)
+            missing = seen - remaining - records.removals.keys()
+            self.record(self.new_record(name, version, at) for version in sorted(missing))
 
     def record(self, records: Iterable[UpstreamRemoval]) -> None:
         """Put removals into effect."""
@@ -258,20 +296,24 @@ class UpstreamRemovals:
         # A web filter sends 403 for everything, which is an outage and disputes nothing.
         disputes = row.path.startswith("packages/") and not isinstance(error, AccessDenied)
         if disputes:
-            self._note_served(name, frozenset(), None)
+            self._note_served(name, frozenset(), frozenset())
         try:
             listed = await self._listed(name)
-        except HubError:
+        except HubError as failure:
+            # A vendor's 403 may be a lapsed license.
+            if disputes or (row.path.startswith("packages/") and self._copies.upstream == PUBLIC):
+                await self._contradict_without_lists(name, frozenset(), failure)
             return False
         kind, _, about = rest.partition("/")
         versions = _versions(listed)
         if disputes:
             # The lists refute the 404, but not an earlier response that omitted releases.
-            self._note_served(name, versions - self.contradicted_versions(name), listed)
+            self._note_served(name, versions - self.contradicted_versions(name), versions)
         elif row.path.startswith("packages/") and self._detection.is_hub:
             # An upstream hub serves its lists, but refuses a package if it blocks every release.
-            self._note_served(name, frozenset(), listed)
-        if versions and (kind != "releases" or about.partition("/")[0] in versions):
+            self._note_served(name, frozenset(), versions)
+        version = about.partition("/")[0]
+        if listed and versions and not (kind == "releases" and listed.proves_absent(version)):
             return False
         if not versions:
             with suppress(HubError):
@@ -301,7 +343,7 @@ class UpstreamRemovals:
     async def _listed(self, name: str) -> ListedPackage | None:
         """Return a package's entries in the current upstream lists; None if it is unlisted.
 
-        Raises HubError if the lists are unavailable or disagree, which means that one is stale.
+        Raises HubError if the lists are unavailable, disagree, or are partial and omit it.
         """
         return (await self._files.lists(LIST_MAX_AGE)).package(name)
 

@@ -27,7 +27,7 @@ from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.fact_store import FactStore
 from hexhub.mirror.registry.package_facts import PackageFacts
 from hexhub.mirror.registry.signed_files import DECODED_MAX, SignedFiles
-from hexhub.mirror.registry.upstream_removals import UpstreamRemovals, versions_of
+from hexhub.mirror.registry.upstream_removals import UpstreamRemovals
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import (
     is_tls_only,
@@ -55,7 +55,7 @@ class VerifiedFiles(SignedFiles):
         facts: FactStore,
         detection: HubDetection,
     ) -> None:
-        super().__init__(copies, mirrored, storage, small)
+        super().__init__(copies, mirrored, storage, small, detection)
         self._downloaded: LRUCache[str, tuple[bytes, FileAdmission | None]] = LRUCache(DECODED_MAX)
         """The checksum and admission of each package's latest verified download."""
         self.facts = PackageFacts(self, facts)
@@ -100,9 +100,10 @@ class VerifiedFiles(SignedFiles):
         folder, _, file = path.partition("/")
         with suppress(HubError):
             if folder == "packages" and (row := self.index.get("names")):
-                if file in await self.read_list(row):
+                if file in (names := await self.read_list(row)):
                     return True
-                return False if self.cache.age(row) < ABSENCE_PROOF_AGE else None
+                is_current = self.cache.age(row) < ABSENCE_PROOF_AGE
+                return False if is_current and names.proves_absent(file) else None
             name, _, version = file.removesuffix(".tar").partition("-")
             if folder == "tarballs" and (row := self.index.get(f"packages/{name}")):
                 return True if checksum_of(await self.read_package(row), version) else None
@@ -126,8 +127,12 @@ class VerifiedFiles(SignedFiles):
             error.hides_changes = old is not None and await self._differs(old, fetched)
             raise
         before = await self.previous_entry(old)
-        with self.cache.rejections.accepting_lasting_rollback(path):
-            await self.removals.refuse_replay(before, new)
+        try:
+            with self.cache.rejections.accepting_lasting_rollback(path):
+                await self.removals.refuse_replay(before, new)
+        except verification.RolledBack:
+            self.facts.record_flags(new)
+            raise
         tarballs = self.index.all_tarballs(name)
         if before is None:
             await self.removals.record_unlisted_tarballs(new, tarballs)
@@ -161,7 +166,7 @@ class VerifiedFiles(SignedFiles):
     ) -> Verified:
         """Record what an accepted entry changes."""
         if before is not None:
-            self.removals.record_missing(before, versions_of(new.package), new.at)
+            self.removals.record_replacement(before, new)
         known = await self.facts.observe(old, [before, new] if before else [new])
         self.removals.update_tarballs(known, tarballs)
         if before is None and not admission.tls_only:

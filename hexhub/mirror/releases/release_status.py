@@ -18,7 +18,7 @@ from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
-from hexhub.formats.repository import registry as wire, resource_path
+from hexhub.formats.repository import partial_marks, registry as wire, resource_path
 from hexhub.mirror.cache.file_cache import CacheResult
 from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.client.hub_detection import HubDetection
@@ -245,10 +245,9 @@ class ReleaseStatuses:
         self, name: str, version: str
     ) -> tuple[CacheResult, KnownPackage, datetime | None]:
         """Read a package that lacks a release again. The time is set if that can prove absence."""
-        is_current = is_listless = False
+        is_complete = is_listless = False
         try:
-            await self._files.lists(REFRESH_AFTER)
-            is_current = True
+            is_complete = not (await self._files.lists(REFRESH_AFTER)).versions.is_partial
         except (NotFound, BadUpstreamResponse):
             if self._upstream.name == PUBLIC:
                 is_listless = await self._needs_no_lists()
@@ -260,8 +259,9 @@ class ReleaseStatuses:
         if known.is_only_listed(version) and (row := self._files.index.get("versions")):
             # The release may have been published since the entry was validated.
             copy, known = await self.package(name, newer_than=row.fetched_at)
-        # A list without the package proves nothing: a hub in an outage may list only its own.
-        is_proof = copy.state != "stale" and (is_listless or (is_current and bool(known.listed)))
+        # A list without the package proves nothing: a hub before 0.7.0 marks no partial list.
+        is_proof = copy.state != "stale" and (is_listless or (is_complete and bool(known.listed)))
+        is_proof = is_proof and not (known.entry and partial_marks.is_partial(known.entry))
         is_missing = known.state(version) is State.UNDETERMINED
         if is_proof and is_missing and self._detection.is_hub:
             is_proof = await self._hub_lacks_tarball(f"tarballs/{name}-{version}.tar")
@@ -285,7 +285,7 @@ class ReleaseStatuses:
         try:
             copy, names = await self._files.entries("names", self._cache.now() - REFRESH_AFTER)
             if copy.state != "stale":
-                return None if name in names else self._cache.validated_at(copy.row)
+                return self._cache.validated_at(copy.row) if names.proves_absent(name) else None
         except NotFound:
             if await self._needs_no_lists():
                 return self._cache.now()

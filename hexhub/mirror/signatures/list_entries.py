@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from itertools import accumulate
 
-from hexhub.formats.repository import registry_chunks
+from hexhub.formats.repository import partial_marks, registry_chunks
 
 
 class ListEntries(Mapping[str, bytes]):
@@ -27,6 +27,7 @@ class ListEntries(Mapping[str, bytes]):
             stops.append(stop)
 
         self.repository = registry_chunks.scan(payload, add)
+        self.is_partial = payload.startswith(partial_marks.LIST_MARK)
         order = array("I")
         for index in sorted(range(len(names)), key=names.__getitem__):
             if order and names[order[-1]] == names[index]:
@@ -50,6 +51,10 @@ class ListEntries(Mapping[str, bytes]):
         if index == len(self) or self._name_at(index) != name:
             raise KeyError(name)
         return self._payload[self._starts[index] : self._stops[index]]
+
+    def proves_absent(self, name: str) -> bool:
+        """Whether the upstream had no such package. `not in` is also true for an unchecked name."""
+        return not self.is_partial and name not in self
 
     def _name_at(self, index: int) -> str:
         return self._names[self._name_offsets[index] : self._name_offsets[index + 1]]

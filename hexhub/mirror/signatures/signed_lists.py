@@ -16,6 +16,10 @@ from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.schema import PUBLIC
 
 
+class Unchecked(BadUpstreamResponse):
+    """A partial list omits a package, which may still exist."""
+
+
 @dataclass(frozen=True, slots=True)
 class ListedPackage:
     """A package's entries in both lists. `retired` and `with_advisories` hold versions."""
@@ -24,6 +28,11 @@ class ListedPackage:
     retired: frozenset[str]
     with_advisories: frozenset[str]
     updated_at: datetime | None
+    is_partial: bool = False
+
+    def proves_absent(self, version: str) -> bool:
+        """Whether the upstream had no such release."""
+        return not self.is_partial and version not in self.versions
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,10 +45,13 @@ class SignedLists:
     """When the upstream last confirmed the older of the two lists."""
 
     def package(self, name: str) -> ListedPackage | None:
-        """Return a package's entries, or None if neither list has it.
+        """Return a package's entries, or None if both lists prove its absence.
 
         Raises BadUpstreamResponse if only one list has it: a CDN caches the lists separately.
+        Raises Unchecked if a partial list omits it.
         """
+        if any(each.is_partial and name not in each for each in (self.names, self.versions)):
+            raise Unchecked(f"the upstream's lists are partial, and omit {name}")
         in_names, in_versions = self.names.get(name), self.versions.get(name)
         if (in_names is None) != (in_versions is None):
             raise BadUpstreamResponse(f"the upstream's lists disagree about {name}")
@@ -56,6 +68,7 @@ class SignedLists:
             frozenset(numbered[index] for index in entry.retired if index in numbered),
             frozenset(numbered[index] for index in entry.with_advisories if index in numbered),
             named.updated_at,
+            self.versions.is_partial,
         )
 
 
@@ -72,9 +85,9 @@ def versions_entry(versions: ListEntries, name: str) -> wire.VersionsEntry:
 def omitted_versions(
     old: ListEntries, new: ListEntries, names: Iterable[str]
 ) -> dict[str, set[str]]:
-    """Return the versions of these packages that `old` has and `new` lacks."""
+    """Return the versions of these packages that `old` has and `new` proves absent."""
     found = {}
-    for name in names:
+    for name in () if new.is_partial else names:
         with suppress(BadUpstreamResponse):  # one malformed entry must not reject the list
             before = set(versions_entry(old, name).versions)
             if before and (omitted := before - set(versions_entry(new, name).versions)):

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.serialization import load_der_public_key
 
 from hexhub.errors import BadUpstreamResponse, CannotStart, Malformed
 from hexhub.formats.crypto import signing_key
-from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository import partial_marks, registry as wire
 from hexhub.mirror.signatures.signed_lists import ListedPackage
 from hexhub.schema import PUBLIC
 
@@ -67,7 +67,7 @@ def public_key(path: Path | None) -> RSAPublicKey:
 def verify_package(payload: bytes, name: str, repository: str = PUBLIC) -> wire.RegistryPackage:
     """Decode a package and check its name and repository. Raises BadUpstreamResponse."""
     try:
-        found = wire.decode_package(payload)
+        found = partial_marks.decode_package(payload)
     except Malformed as error:
         raise BadUpstreamResponse(str(error)) from None
     _check("repository", found.repository, repository)
@@ -125,12 +125,14 @@ def refuse_rollback(
     """Raise RolledBack if `new` may be older than `old`, which was received at `fetched`.
 
     An entry that adds a recent release cannot be older. Releases may disappear within the revert
-    window.
+    window, and the omissions of a partial entry are no evidence.
     """
     before = {release.version: release for release in old.releases}
     after = {release.version: release for release in new.releases}
     young = fetched - REVERTIBLE
     came = [release for version, release in after.items() if version not in before]
+    if partial_marks.is_partial(old):
+        came = []
     if any(release.published_at is None or release.published_at >= young for release in came):
         return
     gone = [
@@ -138,7 +140,7 @@ def refuse_rollback(
         for version, release in before.items()
         if version not in after and (release.published_at is None or release.published_at < young)
     ]
-    if gone:
+    if gone and not partial_marks.is_partial(new):
         raise RolledBack(
             f"{new.name} was rolled back: {gone[0]} is missing and no newer release was added"
         )
@@ -186,10 +188,13 @@ def explains_omissions(
     )
 
 
-def refuse_list_rollback(old: dict[str, bytes], new: dict[str, bytes], *, dated: bool) -> None:
+def refuse_list_rollback(
+    old: dict[str, bytes], new: dict[str, bytes], *, dated: bool, is_hub: bool = False
+) -> None:
     """Raise RolledBack if `new` may be a replay of an older `names` or `versions`.
 
-    `names` is `dated`: no timestamp may decrease, and missing entries then count as removals.
+    `names` is `dated`: no timestamp may decrease, and missing entries then count as removals. A
+    restore lowers a hub's dates, so its list is accepted if it has the latest of the changed dates.
     `versions` has no timestamps, so a new or longer entry shows that the list is newer. Without
     one, only a few entries may change or disappear.
     """
@@ -197,7 +202,7 @@ def refuse_list_rollback(old: dict[str, bytes], new: dict[str, bytes], *, dated:
     if dated:
         before, after = (_dates(of, changed) for of in (old, new))
         back = next((name for name in changed if after[name] < before[name]), None)
-        if back is not None:
+        if back is not None and not (is_hub and max(after.values()) > max(before.values())):
             raise RolledBack(f"the registry was rolled back: {back} has an older date")
         return
     if new.keys() - old.keys() or any(len(new[name]) > len(old[name]) for name in changed):

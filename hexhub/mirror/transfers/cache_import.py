@@ -157,7 +157,7 @@ class CacheImport:
         self, row: CachedFile, older: EntryEvidence, cached: EntryEvidence
     ) -> None:
         """Record what the cached entry would have changed if it had arrived second."""
-        self._removals.record_missing(older, versions_of(cached.package), cached.at)
+        self._removals.record_replacement(older, cached)
         known = await self._files.facts.observe(row, [older, cached])
         retained, current = legacy_flags.encode(known, cached.at), self._copies.get(row.path)
         if retained is not None and current is not None and current.checksum == row.checksum:
@@ -199,7 +199,7 @@ class CacheImport:
 
     def _record_unlisted(self, entry: EntryEvidence, lists: SignedLists) -> bool:
         """Record the releases that newer lists lack. Return False if they lack the package."""
-        if lists.as_of <= entry.at:
+        if lists.as_of <= entry.at or lists.versions.is_partial:
             return True
         try:
             listed = lists.package(entry.package.name)

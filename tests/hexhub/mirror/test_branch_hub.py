@@ -154,7 +154,11 @@ async def test_the_lists_of_a_paused_hub_prove_no_absence(world, rules):
     assert (await world.central("mirror", "add", "oak")).code == 0
     hub, paused = world.central.hub.hub, mirror_settings.MirrorSettings(paused=True)
     await hub.store.transact(mirror_settings.put, OPERATOR, paused, hub.now())
-    for version, expected in (("1.0.0", "incomplete"), ("1.1.0", "passed"), ("9.0.0", "unknown")):
+    for version, expected in (
+        ("1.0.0", "incomplete"),
+        ("1.1.0", "passed"),
+        ("9.0.0", "incomplete"),
+    ):
         assert await gate(world.branch.hub.nobody, "oak", version) == {expected}
 
 
