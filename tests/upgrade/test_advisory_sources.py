@@ -90,7 +90,7 @@ def test_package_exports_cross_between_0_6_and_this_release(tmp_path):
         old = nodes[0][0]
         assert old.stop() == 0
         old.root = ROOT
-        old.start()
+        old.restart()
         old.command("package", "remove", "acme/from_old", "--reason=Malware", "--yes")
         old.command("package", "export", f"{tmp_path}/old/export")
         done = node.try_command("import", "static", folder, "--repository=acme", "--user=mara")
