@@ -173,6 +173,14 @@ class Membership:
             return False
         return member in (peer.member, name_of(peer.member))
 
+    async def accepts_handshake(self, name: str, address: Address) -> bool:
+        """Like `reaches`, with the handshake's longer deadline, which a busy member also meets."""
+        try:
+            async with self._node.streams.meet(address, SERVICE) as (peer, _, _):
+                return name in (peer.member, name_of(peer.member))
+        except (OSError, LinkRefused):
+            return False
+
     async def request_promise(self, target: Address) -> bool:
         """Request a fresh node's promise to let this node form the cluster. True if granted."""
         async with (

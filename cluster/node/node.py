@@ -280,7 +280,7 @@ class Node:
     async def can_connect_to(self, name: str) -> bool:
         """Whether a member accepts a new connection from this node. Raises NotJoined."""
         membership, address = self._network.require_membership(), self._network.resolve(name)
-        return address is not None and await membership.reaches(name, address)
+        return address is not None and await membership.accepts_handshake(name, address)
 
     def expired_replicas(self) -> tuple[str, ...]:
         """The names of replicas that were removed for absence and may still serve stale reads."""

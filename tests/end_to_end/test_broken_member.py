@@ -278,6 +278,7 @@ def health(node, check):
 def failed_members(node, text=""):
     """The members that `doctor` blames, in a message with this text."""
     findings = json.loads(node.try_command("doctor", "--json").stdout)["findings"]
+    print(node.name, [each for each in findings if each["level"] == "bad"])  # shown after a failure
     bad = (each["about"] for each in findings if each["level"] == "bad" and text in each["message"])
     return {about.removeprefix("member ") for about in bad if about.startswith("member ")}
 
