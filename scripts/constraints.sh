@@ -13,9 +13,11 @@ trap 'rm -f "$resolved"' EXIT
 cp constraints.txt "$resolved" # uv prefers the versions in its output file
 "$uv" pip compile pyproject.toml --quiet --all-extras --universal --python-version 3.11 \
   --fork-strategy fewest --no-header --no-annotate --output-file "$resolved" "$@"
-# A constraint installs nothing, so it needs no platform marker.
-pins=$(sed 's/ *;.*//' "$resolved")
-forked=$(cut -d= -f1 <<<"$pins" | uniq -d)
-[ -z "$forked" ] ||
-  fail "no single version was chosen for ${forked//$'\n'/, }: pin the oldest Python's version in constraints.txt, and run this again without --upgrade"
-printf '%s\n' "$pins" >constraints.txt
+# A constraint installs nothing, so only a package with several versions needs its markers.
+forked=$(cut -d= -f1 "$resolved" | uniq -d)
+for name in $forked; do
+  grep -q "\"${name}[<>=].*python_full_version" pyproject.toml ||
+    fail "no single version was chosen for $name: pin the oldest Python's version in constraints.txt, and run this again without --upgrade"
+done
+awk -F== 'NR == FNR { versions[$1]++; next } versions[$1] == 1 { sub(/ *;.*/, "") } 1' \
+  "$resolved" "$resolved" >constraints.txt

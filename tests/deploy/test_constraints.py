@@ -21,21 +21,43 @@ LINES = (ROOT / "constraints.txt").read_text().splitlines()
 UPDATE = "update constraints.txt: see Dependencies in CONTRIBUTING.md"
 
 
+def for_python(requirements, python):
+    """Omit the requirements for other Python versions."""
+    return [
+        each
+        for each in requirements
+        if "python" not in str(each.marker) or each.marker.evaluate({"python_full_version": python})
+    ]
+
+
+def pins_for(python):
+    pinned = for_python(map(Requirement, LINES), python)
+    pins = {each.name: str(each.specifier).removeprefix("==") for each in pinned}
+    assert len(pins) == len(pinned)
+    return pins
+
+
+@pytest.fixture(scope="module", params=["3.11.2", "3.11.5", "3.15.0"])
+def python(request):
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def pins():
-    return dict(line.split("==") for line in LINES)
+def pins(python):
+    return pins_for(python)
 
 
 def test_each_line_is_one_name_and_one_version(pins):
-    """An index URL, a hash or a marker would tie the file to one network or Python version."""
-    assert [line for line in LINES if not re.fullmatch(r"[a-z0-9-]+==[0-9][\w.]*", line)] == []
-    assert len(pins) == len(LINES)
+    """An index URL, a hash or a platform marker would tie the file to one network or machine."""
+    pin = re.compile(r"[a-z0-9-]+==[0-9][\w.]*( ; python_full_version (<|>=) '[0-9.]+')?")
+    assert [line for line in LINES if not pin.fullmatch(line)] == []
+    assert pins.keys() == {line.partition("==")[0] for line in LINES}
 
 
-def test_each_declared_dependency_is_pinned_within_its_range(pins):
+def test_each_declared_dependency_is_pinned_within_its_range(pins, python):
     wrong = [
         str(each)
-        for each in DECLARED
+        for each in for_python(DECLARED, python)
         if (pin := pins.get(canonicalize_name(each.name))) is None or pin not in each.specifier
     ]
     assert wrong == [], UPDATE

@@ -18,6 +18,7 @@ from packaging.utils import canonicalize_name
 
 from hexhub import __version__
 from tests.deploy.images import Engine, engine_with_base
+from tests.deploy.test_constraints import pins_for
 from tests.ports import free_ports
 from tests.programs import require
 from tests.support import packages
@@ -45,7 +46,7 @@ def container(engine: Engine) -> str:
 def test_the_image_has_the_pinned_dependencies(engine: Engine, container: str) -> None:
     listed = engine.do("buildah", "run", container, "pip", "list", "--format=json")
     installed = {canonicalize_name(each["name"]): each["version"] for each in json.loads(listed)}
-    pins = dict(line.split("==") for line in (ROOT / "constraints.txt").read_text().split())
+    pins = pins_for(engine.do("buildah", "run", container, "python", "--version").split()[1])
     assert installed.pop("hexhub") == __version__
     assert {"aiobotocore", "opentelemetry-sdk"} <= installed.keys()
     from_venv = {"pip", "setuptools"}
