@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from typing import TypeVar
 
 from google.protobuf.message import DecodeError, Message
@@ -170,7 +171,7 @@ def _encode_release(release: RegistryRelease) -> pb.Release:
                 optional=each.optional,
                 app=each.app,
                 repository=each.repository,
-            )
+            ).SerializeToString()
             for each in release.dependencies
         ],
         retired=pb.Retired(reason=retired.reason, message=retired.message) if retired else None,
@@ -261,15 +262,18 @@ def _decode_versions_entry(package: pb.Versions.Package) -> VersionsEntry:
 
 def _decode_package(package: pb.Package) -> RegistryPackage:
     _require(package, "name", "repository")
+    dependency = cache(_decode_dependency)
     return RegistryPackage(
         package.name,
         package.repository,
-        tuple(map(_decode_release, package.releases)),
+        tuple(_decode_release(each, dependency) for each in package.releases),
         tuple(map(_decode_advisory, package.advisories)),
     )
 
 
-def _decode_release(release: pb.Release) -> RegistryRelease:
+def _decode_release(
+    release: pb.Release, dependency: Callable[[bytes], Dependency]
+) -> RegistryRelease:
     _require(release, "version", "inner_checksum")
     outer = _optional(release, "outer_checksum", release.outer_checksum)
     if len(release.inner_checksum) != CHECKSUM_SIZE or len(outer or bytes(32)) != CHECKSUM_SIZE:
@@ -278,14 +282,15 @@ def _decode_release(release: pb.Release) -> RegistryRelease:
         release.version,
         release.inner_checksum,
         outer,
-        tuple(map(_decode_dependency, release.dependencies)),
+        tuple(map(dependency, release.dependencies[:])),
         _decode_retired(release.retired) if release.HasField("retired") else None,
-        tuple(release.advisory_indexes),
+        tuple(release.advisory_indexes[:]),
         _decode_timestamp(release, "published_at"),
     )
 
 
-def _decode_dependency(dependency: pb.Dependency) -> Dependency:
+def _decode_dependency(encoded: bytes) -> Dependency:
+    dependency = pb.Dependency.FromString(encoded)
     _require(dependency, "package", "requirement")
     return Dependency(
         dependency.package,

@@ -79,12 +79,12 @@ class Release(_message.Message):
     PUBLISHED_AT_FIELD_NUMBER: _ClassVar[int]
     version: str
     inner_checksum: bytes
-    dependencies: _containers.RepeatedCompositeFieldContainer[Dependency]
+    dependencies: _containers.RepeatedScalarFieldContainer[bytes]
     retired: Retired
     outer_checksum: bytes
     advisory_indexes: _containers.RepeatedScalarFieldContainer[int]
     published_at: Timestamp
-    def __init__(self, version: _Optional[str] = ..., inner_checksum: _Optional[bytes] = ..., dependencies: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., retired: _Optional[_Union[Retired, _Mapping]] = ..., outer_checksum: _Optional[bytes] = ..., advisory_indexes: _Optional[_Iterable[int]] = ..., published_at: _Optional[_Union[Timestamp, _Mapping]] = ...) -> None: ...
+    def __init__(self, version: _Optional[str] = ..., inner_checksum: _Optional[bytes] = ..., dependencies: _Optional[_Iterable[bytes]] = ..., retired: _Optional[_Union[Retired, _Mapping]] = ..., outer_checksum: _Optional[bytes] = ..., advisory_indexes: _Optional[_Iterable[int]] = ..., published_at: _Optional[_Union[Timestamp, _Mapping]] = ...) -> None: ...
 
 class Retired(_message.Message):
     __slots__ = ("reason", "message")

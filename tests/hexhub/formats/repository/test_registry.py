@@ -335,3 +335,18 @@ def test_a_checksum_of_another_length_is_malformed() -> None:
     package = RegistryPackage("p", "r", (RegistryRelease("1.0.0", bytes(20)),))
     with pytest.raises(Malformed, match="32 bytes"):
         decode_package(encode_package(package))
+
+
+def test_releases_share_their_equal_dependencies() -> None:
+    listed = (Dependency("a", "1.0.0"), Dependency("a", "1.0.0", optional=True))
+    both = tuple(RegistryRelease(v, bytes(32), dependencies=listed) for v in ("1.0.0", "2.0.0"))
+    first, second = decode_package(encode_package(RegistryPackage("p", "r", both))).releases
+    assert first.dependencies == listed
+    assert list(map(id, first.dependencies)) == list(map(id, second.dependencies))
+
+
+def test_a_truncated_dependency_is_malformed() -> None:
+    release = RegistryRelease("1.0.0", bytes(32), dependencies=(Dependency("abc", "1.0.0"),))
+    payload = encode_package(RegistryPackage("p", "r", (release,)))
+    with pytest.raises(Malformed):
+        decode_package(payload.replace(b"\x03abc", b"\x7fabc"))
