@@ -169,16 +169,42 @@ def test_reads_are_delayed_while_every_node_misses_its_health_checks(balancer, n
         read.result()
 
 
-@pytest.mark.parametrize("path", ["/repo/tarballs/pine-1.0.0.tar", "/api/packages?search=a%20b"])
+@pytest.mark.parametrize("path", ["/repo/tarballs/{}-1.0.0.tar", "/api/packages?search=a%20{}"])
 def test_a_read_that_returns_503_is_retried_on_another_node(balancer, nodes, path):
     spoofed = {"X-Forwarded-For": "10.20.0.5"}
     for faulty in nodes:
-        faulty.statuses[path] = 503
-        for _ in range(6):
-            assert served_by(balancer, "GET", path, headers=spoofed) != faulty.name
-        assert path in faulty.received
-        assert [node.forwarded[path] for node in nodes] == [["127.0.0.1"]] * 3
-        del faulty.statuses[path]
+        # HAProxy sends the requests for one package to one node.
+        paths = [path.format(f"{faulty.name}{number}") for number in range(6)]
+        faulty.statuses = dict.fromkeys(paths, 503)
+        for each in paths:
+            assert served_by(balancer, "GET", each, headers=spoofed) != faulty.name
+        for node in nodes:
+            seen = {tuple(node.forwarded[each]) for each in paths if each in node.received}
+            assert seen == {("127.0.0.1",)}
+
+
+def package_readers(balancer, name):
+    paths = [f"/repo/packages/{name}", f"/repo/tarballs/{name}-1.0.0-rc.1.tar"]
+    return {served_by(balancer, "GET", path) for path in paths * 3}
+
+
+@pytest.mark.parametrize("balancer", ["haproxy"], indirect=True)
+def test_one_node_serves_a_package_until_it_fails(balancer, nodes):
+    readers = {name: package_readers(balancer, name) for name in ("ash", "elm", "oak")}
+    assert sorted(map(sorted, readers.values())) == [["a"], ["b"], ["c"]]
+    (faulty,) = (node for node in nodes if node.name in readers["oak"])
+    faulty.statuses = {"/repo/packages/oak": 503}
+    (successor,) = package_readers(balancer, "oak")
+    assert successor != faulty.name
+
+
+@pytest.mark.parametrize("balancer", ["haproxy"], indirect=True)
+def test_a_package_does_not_stay_on_a_stale_node_after_a_quorum_loss(balancer, nodes):
+    for node in nodes:
+        node.statuses = {"/health/read?max_stale=15": 503}
+    until(lambda: package_readers(balancer, "oak") == {"a", "b", "c"}, "the backups serve it")
+    nodes[0].statuses = {}
+    until(lambda: package_readers(balancer, "oak") == {"a"}, "only the node in sync serves it")
 
 
 def test_a_read_that_every_node_refuses_returns_the_last_response(balancer, nodes):
