@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final, Protocol
 
@@ -12,7 +12,7 @@ import msgspec
 
 from cluster import markers
 from cluster.discovery import Peer
-from cluster.errors import DECODE_ERRORS, ClusterError, LinkRefused
+from cluster.errors import DECODE_ERRORS, ClusterError, LinkRefused, NotJoined
 from cluster.membership.membership import Membership
 from cluster.membership.promises import load_promise, save_promise
 from cluster.settings import NodeSettings
@@ -106,13 +106,36 @@ def _describe_ambiguity(clusters: list[Address], unconfirmed: list[Peer]) -> str
     return ""
 
 
+async def choose_member(membership: Membership, listed: Sequence[Peer], me: Address) -> Peer:
+    """Return a member of the only cluster among the listed nodes. Raises NotJoined."""
+    _, clusters, former = await query_peers(membership, listed, me, all_former=True)
+    found = [next(each for each in listed if (each.host, each.port) == at) for at in clusters]
+    if not found:
+        raise NotJoined(
+            "no listed node responds as a member: check the cluster port and the secret"
+        )
+    if len(found) > 1:
+        raise NotJoined(
+            f"{' and '.join(map(str, found))} belong to different clusters: stop the wrong node, "
+            "or remove it from the list"
+        )
+    if former:
+        raise NotJoined(
+            f"the cluster of {found[0]} was created by a node that left the cluster of "
+            f"{', '.join(each.name for each in former)}: start a current member, or join that "
+            "node explicitly"
+        )
+    return found[0]
+
+
 async def query_peers(
-    membership: Membership, peers: Iterable[Peer], me: Address
+    membership: Membership, peers: Iterable[Peer], me: Address, *, all_former: bool = False
 ) -> tuple[dict[str, tuple[Hello, Address]], list[Address], list[Peer]]:
     """Query all peers.
 
     Returns the fresh nodes by name, one member's address per cluster, and the unresponsive peers
-    that are known to have been in another cluster.
+    that are known to have been in another cluster. `all_former` adds such peers that respond,
+    including this node: losing their data does not make a former member's cluster theirs.
 
     A cluster without a leader is omitted if another one was restored or recovered from it.
     """
@@ -146,7 +169,7 @@ async def query_peers(
     current = {cluster: at for cluster, at in members.items() if cluster not in superseded}
     unconfirmed = [
         found[at]
-        for at in sorted(unresponsive)
+        for at in sorted(found if all_former else unresponsive)
         if found[at].name in former or at in former.values()
     ]
     return fresh, sorted((current | with_leader).values()), unconfirmed

@@ -8,7 +8,7 @@ import os
 import secrets
 import shutil
 import time
-from collections.abc import Callable, Collection, Coroutine
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -36,7 +36,7 @@ from cluster.membership import duplicates, resync, roles
 from cluster.membership.connection_manager import (
     POLL_SECONDS,
 )
-from cluster.membership.forming import join_or_form
+from cluster.membership.forming import choose_member, join_or_form
 from cluster.membership.versions import Versions
 from cluster.node import cluster_search, member_list
 from cluster.node.departure import Departure
@@ -423,6 +423,13 @@ class Node:
         A node that left a cluster finds none, because it must not return automatically.
         """
         return await cluster_search.find_restored_peers(self, self._network)
+
+    async def choose_member(self, listed: Sequence[Peer]) -> Peer:
+        """The listed node through which to `join`, if all that respond have the same cluster.
+
+        Raises NotJoined otherwise, and for a cluster that a former member of theirs created.
+        """
+        return await choose_member(self._network.require_membership(), listed, self.address)
 
     async def find_other_clusters(self, wait_s: float) -> list[OtherCluster]:
         """The discovered nodes that belong to another cluster."""

@@ -442,14 +442,18 @@ class Config:
         "Join or form a cluster; otherwise a new node runs standalone",
         scope="node",
     )
-    cluster_nodes: tuple[str, ...] = _setting(
-        v.members, (), "Members as name@host[:port]; may include this node", scope="node"
-    )
     cluster_join: str | None = _setting(
-        v.member,
+        v.join_targets,
         None,
-        "A member as name@host[:port], whose cluster an empty node joins",
+        "One member or all of them as name@host[:port], whose cluster an empty node joins",
         scope="node",
+    )
+    cluster_nodes: tuple[str, ...] = _setting(
+        v.members,
+        lambda known: v.member_list(known["cluster_join"]),
+        "Members as name@host[:port]; may include this node",
+        scope="node",
+        shown="CLUSTER_JOIN if it lists several members, else none",
     )
     cluster_dns_hostname: str | None = _setting(
         v.host_name, None, "DNS name (A or SRV) that resolves to the members", scope="node"

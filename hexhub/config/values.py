@@ -314,11 +314,16 @@ def rate_limits(value: str) -> RateLimits:
         raise ValueError(str(error)) from error
 
 
-def member(value: str) -> str:
-    """Parse one `name@host[:port]`."""
-    if "@" not in value or len(found := members(value)) != 1:
-        raise ValueError("must be name@host or name@host:port")
-    return found[0]
+def join_targets(value: str) -> str:
+    """Parse one or more `name@host[:port]`."""
+    if "@" not in value:
+        raise ValueError("must be name@host or name@host:port, or a list of them")
+    return ",".join(members(value))
+
+
+def member_list(targets: str | None) -> tuple[str, ...]:
+    """Split the result of `join_targets`. A single target is not a list of the members."""
+    return tuple(targets.split(",")) if targets and "," in targets else ()
 
 
 def members(value: str) -> tuple[str, ...]:

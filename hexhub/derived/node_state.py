@@ -120,7 +120,7 @@ class NodeState:
 
     @property
     def join_target(self) -> str | None:
-        """The member in CLUSTER_JOIN, while this node has yet to join it."""
+        """The value of CLUSTER_JOIN, while this node has yet to join."""
         evidence = self.evidence
         return evidence.subject if evidence and evidence.kind == "setting" else None
 
@@ -194,6 +194,11 @@ class NodeState:
                 failure = f": {self.join_error}" if self.join_error else ""
                 reason = f"this node has yet to join {subject}{failure}"
                 step = f"start that member or correct CLUSTER_JOIN, or run {init}"
+                if "," in subject:
+                    step = (
+                        "start a member or correct CLUSTER_JOIN. If every member is empty, run "
+                        f"`hexhub backup restore` on one of them, or {init}"
+                    )
             case "peer":
                 reason = f"this node has no releases, and the listed node {subject} has a hub"
                 step = f"run {join}, or {init}"

@@ -104,6 +104,10 @@ class PeerDiscovery:
             return Several([self._local_nodes, _Announced(self)])
         return _Announced(self)
 
+    async def listed(self, members: tuple[str, ...]) -> list[Peer]:
+        """Resolve a member list. Unlike `resolve`, it ignores mDNS, which clones also use."""
+        return await _Listed(self, members).peers()
+
     async def announced(self) -> list[Peer]:
         """Return the peers currently announced through mDNS."""
         return await self._mdns.peers() if self._mdns is not None else []

@@ -15,16 +15,19 @@ from contextlib import suppress
 from datetime import datetime
 
 import msgspec
+import structlog
 
-from cluster import OtherCluster
+from cluster import ClusterError, OtherCluster
 from hexhub import empty_node
 from hexhub.backup import copied_tables
 from hexhub.config import Config
+from hexhub.config.values import member_list
 from hexhub.derived.node_state import Evidence, Kind
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import copied_hubs
 from hexhub.errors import HubError
 from hexhub.hub import Hub
+from hexhub.node.peer_discovery import PeerDiscovery
 from hexhub.sites.shared.membership import cluster_members
 from hexhub.sites.shared.operations import takeovers
 from hexhub.task_runner import Task
@@ -48,6 +51,7 @@ class StateWatcher:
         self._hub = hub
         self._state = hub.state
         self._target = config.cluster_join
+        self._peers = PeerDiscovery(config)
         # mDNS and the local checkout also find unrelated hubs.
         self._has_listed_peers = config.cluster_discovery_type != "mdns"
         self._is_started = False
@@ -213,14 +217,23 @@ class StateWatcher:
         evidence = self._state.evidence
         if evidence is None or evidence.kind != "setting" or self._hub.reopen.is_set():
             return
-        if evidence.subject.partition("@")[0] == self._hub.node.settings.name:
+        target = evidence.subject
+        if members := member_list(target):
+            try:
+                target = str(await self._hub.node.choose_member(await self._peers.listed(members)))
+            except ClusterError as error:  # waiting for the others is not a failure of the task
+                if str(error) != self._state.join_error:
+                    structlog.get_logger().warning("waiting to join", reason=str(error))
+                self._state.join_error = str(error)
+                return
+        elif target.partition("@")[0] == self._hub.node.settings.name:
             self._state.join_error = "that is this node, whose volume may have been lost"
             return
         if not self._is_unused_and_alone():
             self._state.join_error = "it has data by now, which only `hexhub cluster join` discards"
             return
         try:
-            await cluster_members.join(self._hub, OPERATOR, evidence.subject, None)
+            await cluster_members.join(self._hub, OPERATOR, target, None)
         except HubError as error:
             self._state.join_error = str(error)
             raise

@@ -140,6 +140,44 @@ def test_a_replacement_serves_nothing_until_it_has_joined(site):
     assert (third.state()["state"], len(third.state()["members"])) == ("active", 1)
 
 
+def wait_for_reason(node, reason):
+    until(lambda: reason in node.try_command("cluster", "status").stdout, reason)
+    assert statuses(node) == [503] * 3
+
+
+def test_empty_nodes_with_the_member_list_wait_until_one_is_initialized(site):
+    listed = ",".join(map(site.address, NAMES))
+    nodes = [site.start(name, CLUSTER_JOIN=listed) for name in NAMES]
+    for node in nodes:
+        wait_for_reason(node, "no listed node responds as a member")
+    nodes[2].command("cluster", "init")
+    Members(nodes).wait_until_healthy()
+
+
+def test_a_node_with_the_member_list_never_joins_a_former_members_hub(site):
+    listed = ",".join(map(site.address, NAMES))
+    first = site.first()
+    former = site.start("hub2", CLUSTER_JOIN=listed)
+    Members([first, former]).wait_until_healthy()
+    former.command("cluster", "leave")
+    former.command("cluster", "init")
+    wait_for_state(former, "active")
+
+    third = site.start("hub3", CLUSTER_JOIN=listed)
+    wait_for_reason(third, "belong to different clusters")
+    first.stop()
+    wait_for_reason(third, "left the cluster of hub1")
+    emptied = site.start("hub1", CLUSTER_JOIN=listed)
+    wait_for_reason(emptied, "left the cluster of hub1")
+    wait_for_reason(third, "left the cluster of hub1")
+
+    emptied.kill()
+    former.kill()
+    first.environment["CLUSTER_JOIN"] = listed  # a node with data ignores it
+    first.start()
+    assert_one_hub(site, [first, third], "oak")
+
+
 def test_a_node_that_lost_its_volume_is_unjoined_when_its_peers_return(site):
     listed = ",".join(map(site.address, NAMES))
     nodes = site.cluster(CLUSTER_NODES=listed)

@@ -155,13 +155,25 @@ def test_every_bare_name_of_the_design_is_known_and_no_other() -> None:
     ("environ", "message"),
     [
         ({"CLUSTER_JOIN": "10.0.0.1"}, "must be name@host"),
-        ({"CLUSTER_JOIN": "a@10.0.0.1,b@10.0.0.2"}, "must be name@host"),
+        ({"CLUSTER_JOIN": "a@10.0.0.1,10.0.0.2"}, "must be a list of name@host"),
+        ({"CLUSTER_JOIN": "a@10.0.0.1,a@10.0.0.2"}, "must name each node once"),
         ({"CLUSTER_JOIN": "a@10.0.0.1", "CLUSTERING_ENABLED": "true"}, "cannot be combined"),
     ],
 )
-def test_cluster_join_names_one_member_and_excludes_discovery(tmp_path, environ, message):
+def test_cluster_join_names_members_and_excludes_discovery(tmp_path, environ, message):
     with pytest.raises(CannotStart, match=message):
         load(environ, checkout=tmp_path)
+
+
+def test_only_a_list_in_cluster_join_is_the_default_of_cluster_nodes():
+    listed = configured({"CLUSTER_JOIN": "a@one, b@[fd00::2]:5001"})
+    assert listed.cluster_nodes == ("a@one", "b@[fd00::2]:5001")
+    assert listed.cluster_discovery_type == "nodes"
+    single = configured({"CLUSTER_JOIN": "a@one,"})
+    assert (single.cluster_join, single.cluster_nodes) == ("a@one", ())
+    assert single.cluster_discovery_type == "mdns"
+    both = configured({"CLUSTER_JOIN": "a@one,b@two", "CLUSTER_NODES": "c@three"})
+    assert both.cluster_nodes == ("c@three",)
 
 
 def test_the_prefixed_name_wins() -> None:

@@ -31,13 +31,13 @@ class ManualSite(Site):
         }
         return super().add_machine(name, **own | settings)
 
-    def form_ring(self):
+    def set_join_targets(self):
         """From its next start, each voter names the previous one in CLUSTER_JOIN."""
         for number, voter in enumerate(self.voters):
             voter.environment["CLUSTER_JOIN"] = self.voters[number - 1].address
 
     def check(self, *, everywhere=False):
-        self.form_ring()
+        self.set_join_targets()
         super().check(everywhere=everywhere)
         for node in self.live():
             self._check_settings(node)
@@ -55,3 +55,16 @@ class ManualSite(Site):
             )
 
         until(follows_voters, f"{node.name} reports differences, and returns {status}", PATIENCE_S)
+
+
+class ListedSite(ManualSite):
+    """Every voter has the same CLUSTER_JOIN, which also lists unused names and former members."""
+
+    @property
+    def member_list(self):
+        return self.settings["CLUSTER_NODES"]
+
+    def set_join_targets(self):
+        for voter in self.voters:
+            voter.environment["CLUSTER_JOIN"] = self.member_list
+            voter.environment.pop("CLUSTER_NODES", None)

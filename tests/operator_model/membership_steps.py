@@ -32,8 +32,12 @@ def refuse(node, *command):
 
 
 def add_member(site, target, *, replica):
-    node = site.start_machine()
-    succeed(node, "cluster", "join", target.address, *(["--replica"] if replica else []))
+    if site.member_list and not replica:
+        node = site.start_machine(CLUSTER_JOIN=site.member_list, CLUSTER_NODES=None)
+        until(lambda: node.status("/health/ready") == 200, f"{node.name} joins", PATIENCE_S)
+    else:
+        node = site.start_machine()
+        succeed(node, "cluster", "join", target.address, *(["--replica"] if replica else []))
     (site.replicas if replica else site.voters).append(node)
     return node
 

@@ -33,7 +33,7 @@ def restore_after_the_others(site, random):
     if site.shares_backups or len(site.voters) < 2:
         return False
     back_up(site, random)
-    site.form_ring()
+    site.set_join_targets()
     restored = random.choice(site.voters)
     with site.publisher.paused():
         for member in site.members:

@@ -30,7 +30,8 @@ def replace_dead(site, random):
     member = random.choice(site.live(site.voters))
     _remove(site, dead, member)
     releases = site.publish_everywhere()
-    node = site.start_machine(dead.name, CLUSTER_JOIN=member.address, CLUSTER_NODES=None)
+    target = site.member_list or member.address
+    node = site.start_machine(dead.name, CLUSTER_JOIN=target, CLUSTER_NODES=None)
     site.check_front(releases)  # while it joins
     site.voters.append(node)
     site.wait_until_ready()

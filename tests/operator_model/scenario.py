@@ -15,11 +15,12 @@ from tests.operator_model import (
     recovery_steps,
     replacement_steps,
 )
-from tests.operator_model.manual_site import ManualSite
+from tests.operator_model.manual_site import ListedSite, ManualSite
 from tests.operator_model.site import Site
 from tests.programs import require
 
 STEPS = 10
+TOPOLOGIES = (Site, Site, Site, ManualSite, Site, ListedSite, ListedSite, ManualSite)
 WEIGHTS = {
     membership_steps.join: 4,
     membership_steps.join_replica: 2,
@@ -62,7 +63,7 @@ def run(seed, folder, opening=()):
     """
     require("nginx")
     random, steps = Random(seed), []
-    topology = ManualSite if seed % 4 == 3 else Site
+    topology = TOPOLOGIES[seed % len(TOPOLOGIES)]
     weights = WEIGHTS | DRILLS if topology.shares_backups else WEIGHTS
     site = topology(folder, with_bucket=seed % 4 == 0)  # S3 doubles the cost of a seed
     try:

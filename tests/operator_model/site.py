@@ -85,6 +85,8 @@ class Site:
     """All machines have equal settings, and share one backup directory."""
 
     shares_backups = True
+    member_list = None
+    """The CLUSTER_JOIN of every voter, if they have the same one."""
 
     def __init__(self, folder, *, with_bucket):
         self.folder = folder

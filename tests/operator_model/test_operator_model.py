@@ -12,9 +12,10 @@ OPENINGS = {
     0: (migrate, drill_untouched, drill_carelessly),  # this seed has a bucket
     1: (replace_dead, restore_intact, clone_cluster),
     2: (replace_dead_by_command, recover, drill_with_takeover),
-    3: (restore_after_the_others, clone_cluster),  # this seed has the manual's topology
+    3: (restore_after_the_others, clone_cluster),  # this seed has a ring of join targets
+    5: (replace_dead, restore_after_the_others, restore_intact),  # and this one the member list
 }
-"""The steps that can put two hubs behind one URL, which four random sequences would miss."""
+"""The steps that can put two hubs behind one URL, which a few random sequences would miss."""
 
 
 @pytest.mark.parametrize("seed", OPENINGS)

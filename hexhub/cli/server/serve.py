@@ -24,7 +24,7 @@ from hexhub.storage.s3_client import check_extra
 @click.option(
     "--join",
     metavar="NAME@HOST[:CLUSTER_PORT]",
-    help="Join this member's cluster if the node is empty.",
+    help="Join the cluster of this member, or of a list of members, if the node is empty.",
     show_default="CLUSTER_JOIN",
 )
 @click.option(
