@@ -62,6 +62,8 @@ class NodeSettings:
     """Whether `discovery` also returns unrelated nodes, as mDNS does. A replica then never follows a
     restored cluster that it finds there, which may be a staging copy, and a member's new address
     needs confirmation (see announcements.py)."""
+    provisional: bool = False
+    """The initial value of `Node.provisional`, which applies before the first connection."""
 
     def room(self, size: int = 0) -> bool:
         """Whether this many bytes can be written without touching the reserve."""

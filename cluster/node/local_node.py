@@ -56,7 +56,11 @@ class NodeAdapter:
     @property
     def join_refusal(self) -> str:
         node = self._node
-        return "no longer a member of its cluster" if node.former_member else node.join_refusal
+        if node.former_member:
+            return "no longer a member of its cluster"
+        if node.provisional and node.has_cluster and not node.raft.neighbors:
+            return "still starting"
+        return node.join_refusal
 
     def report_to(self, peer: Hello | None) -> bytes:
         is_other = peer is not None and peer.cluster != self._network.hello().cluster

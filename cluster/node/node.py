@@ -82,6 +82,8 @@ class Node:
         """Set by the application if another cluster replaces this one. It may then `join` that."""
         self.join_refusal = ""
         """Set by the application to keep new nodes from joining here. Follows "NAME is"."""
+        self.provisional = settings.provisional
+        """Until the application clears this, no node can join this one while it is alone."""
         self.report: Callable[[], bytes] = bytes
         """Set by the application to describe itself to nodes of other clusters."""
         self.join_challenge: Callable[[], bytes] = bytes

@@ -425,6 +425,8 @@ async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -
         believe_seconds=config.stale_rights,
         replica=config.cluster_role == "replica" and discovery is not None,
         replica_expiry_seconds=config.replica_expiry,
+        # Until `check_at_startup`, other empty nodes would take its empty tables for the hub.
+        provisional=config.cluster_join is not None,
     )
     try:
         return await Node.open(about, schema)

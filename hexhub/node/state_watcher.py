@@ -85,6 +85,7 @@ class StateWatcher:
                     if hub.backups is not None:
                         await hub.backups.read_ownership(hub.backup_source())
         await self.check()
+        hub.node.provisional = False
 
     async def check(self) -> None:
         """Record new evidence, or that the recorded one no longer holds."""
