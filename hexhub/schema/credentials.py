@@ -64,6 +64,8 @@ class Key(Record, kw_only=True):
     """The CI job that the key was issued to (domain/trusted_publishing/publishers.py), if any."""
     publishers: tuple[str, ...] = ()
     """For a CI job's key, the publishers that matched, as `repository/package/id`."""
+    restricted_event: tuple[str, str] | None = None
+    """The claim and value of a CI event that a publisher must name to grant more than fetching."""
     generation: int = 0
     """The owner's `Revocations.generation` when the key was issued or last gained a permission."""
     revoke_at: datetime | None = None

@@ -244,6 +244,12 @@ def require_write(
     if administration and actor.organization and allows(actor, ADMINISTERS, actor.organization):
         return
     if package is None or not allows(actor, "package", package):
+        for grant in actor.job:
+            if grant.fetch_only_reason and publishes in (
+                None,
+                f"{grant.repository}/{grant.package}",
+            ):
+                raise Unauthenticated(grant.fetch_only_reason)
         signed_in = actor.token is not None and actor.token.session is not None
         raise Unauthenticated(READS_ONLY if signed_in else NOT_AUTHORIZED)
 
@@ -397,6 +403,17 @@ def is_owner(view: View, actor: Actor, repository: str, package: str, level: str
     return any(
         _owns(view, actor, owner, level, role) for owner in view.scan(Owner, repository, package)
     )
+
+
+def may_publish(view: View, actor: Actor, repository: str, package: str) -> bool:
+    """Whether both the credential and its owner may publish this package."""
+    name = f"{repository}/{package}"
+    known = name if view.get(Package, repository, package) is not None else None
+    try:
+        require_write(actor, known, publishes=name, releases=True)
+    except Unauthenticated:
+        return False
+    return is_owner(view, actor, repository, package, "maintainer")
 
 
 def _is_outsider(view: View, actor: Actor, repository: str, package: str) -> bool:

@@ -54,11 +54,31 @@ def reference(row: Publisher) -> str:
     return f"{row.repository}/{row.package}/{row.id}"
 
 
-def permissions_of(view: View, row: Publisher) -> tuple[Permission, ...]:
-    """The permissions that a publisher currently gives its jobs."""
+def permissions_of(
+    view: View, row: Publisher, event: tuple[str, str] | None
+) -> tuple[Permission, ...]:
+    """The permissions that a publisher currently gives a job with this restricted event, if any."""
     names = (name for name in row.fetches if fetch_problem(view, row, name) is None)
     fetches = (Permission(domain="repository", resource=name) for name in names)
+    if event_problem(row, event):
+        return tuple(fetches)
     return (job_publishers.main_permission(row), *fetches)
+
+
+def event_problem(row: Publisher, event: tuple[str, str] | None) -> str | None:
+    """Why a publisher lets a job with this restricted event only fetch; None if it allows more."""
+    if event is None or event in row.claims.items():
+        return None
+    name, value = event
+    if not value:
+        return (
+            f"this job can only fetch, because its token has no {name} claim; "
+            "ask an administrator to add its issuer with the kind generic"
+        )
+    return (
+        f"this job can only fetch, because an outsider or a bot may have caused its {value} event; "
+        f"to allow more, add a publisher with the claim {name}={value}"
+    )
 
 
 def fetch_problem(view: View, row: Publisher, repository: str) -> str | None:

@@ -56,15 +56,16 @@ def _active_owner(view: View, owner: str, key: Key | None = None) -> Actor | Non
 
 
 def _job_grants(view: View, owner: Actor, key: Key) -> list[JobGrant]:
-    issued = set(key.permissions)
+    issued, event = set(key.permissions), key.restricted_event
     return [
         JobGrant(
             row.repository,
             row.package,
             row.id,
-            tuple(each for each in job_keys.permissions_of(view, row) if each in issued),
+            tuple(each for each in job_keys.permissions_of(view, row, event) if each in issued),
             grants.creator(view, row.created_by, row.created_at),
             owner,
+            job_keys.event_problem(row, event),
         )
         for row in job_publishers.publishers_of(view, key)
         if job_keys.owner_problem(view, row) is None

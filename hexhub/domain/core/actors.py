@@ -27,6 +27,7 @@ class JobGrant:
     creator: str
     owner: Actor
     """The account to which the job's changes are attributed, with that account's key row."""
+    fetch_only_reason: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

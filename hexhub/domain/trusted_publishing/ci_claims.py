@@ -32,6 +32,15 @@ PINNED = {
     FORGEJO: ("repository_id", "repository_owner_id"),
     GITLAB: ("project_id", "namespace_id"),
 }
+EVENT_CLAIMS = {GITHUB: "event_name", FORGEJO: "event_name", GITLAB: "pipeline_source"}
+MAINTAINER_EVENTS = {
+    "event_name": ("push", "create", "release", "schedule", "workflow_dispatch"),
+    "pipeline_source": ("push", "web", "api", "schedule"),
+}
+"""Events that require write access to the source repository, and that relay no other event.
+
+Providers add events, so these are allowlists.
+"""
 PROTECTED = "ref_protected"
 ANY = "any"
 """The value that disables the default check of `ref_protected`."""
@@ -140,6 +149,15 @@ def mismatch_reason(kind: str, expected: ExpectedClaims, claims: Mapping[str, An
     for name, value in (expected.pinned or {}).items():
         if claim_text(claims, name) != value:
             return f"{name} has changed since the first publish: the repository name was reassigned"
+    return None
+
+
+def restricted_event(kind: str, claims: Mapping[str, Any]) -> tuple[str, str] | None:
+    """The claim and value of the job's event, unless only a maintainer can cause that event."""
+    for name, allowed in MAINTAINER_EVENTS.items():
+        applies = name == EVENT_CLAIMS.get(kind) or (kind == GENERIC and name in claims)
+        if applies and (event := claim_text(claims, name) or "") not in allowed:
+            return name, event
     return None
 
 

@@ -205,6 +205,7 @@ def exchange(
         if repository in (None, row.repository)
         and (only is None or job_scopes.is_named_by(row, only))
     )
+    event = ci_claims.restricted_event(issuer.kind, claims)
     matches: list[Publisher] = []
     problems: list[str] = []
     for stored in sorted(named, key=lambda row: row.created_at):
@@ -215,6 +216,8 @@ def exchange(
         )
         if why is None and only is not None and only.domain == "repository":
             why = job_keys.fetch_problem(tx, row, only.resource or "")
+        elif why is None and only is not None:
+            why = job_keys.event_problem(row, event)
         if why is None:
             matches.append(row)
         elif len(problems) < REFUSALS_MAX:
@@ -234,7 +237,12 @@ def exchange(
     ]
     for key in issued:
         _write_key(tx, origin, "key.generate", key, now)
-    names = (f"{row.repository}/{row.package}" for rows in by_owner.values() for row in rows)
+    names = (
+        f"{row.repository}/{row.package}"
+        for rows in by_owner.values()
+        for row in rows
+        if not job_keys.event_problem(row, event)
+    )
     return Granted(issued[0], tuple(sorted(set(names))))
 
 
@@ -336,7 +344,8 @@ def _key(
     only: Permission | None,
 ) -> Key:
     """The key row for the matching publishers of one owner."""
-    granted = (each for row in rows for each in job_keys.permissions_of(view, row))
+    event = ci_claims.restricted_event(issuer.kind, claims)
+    granted = (each for row in rows for each in job_keys.permissions_of(view, row, event))
     source = provenance(issuer, claims)
     return Key(
         lookup=job_keys.row_lookup(secret_hash[:32], position),
@@ -349,6 +358,7 @@ def _key(
         made_by=rows[0].created_by,
         publishers=tuple(map(job_keys.reference, rows)),
         provenance=source,
+        restricted_event=event,
         generation=effective_credentials.generation(view, rows[0].acts_for),
         revoke_at=now + KEY_LIFETIME,
         created_at=now,
