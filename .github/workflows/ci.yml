@@ -27,7 +27,7 @@ jobs:
       # Tests create network namespaces, mount file systems and build an image.
       options: --privileged --init --shm-size 6g
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade tests run earlier releases from the history
           persist-credentials: false

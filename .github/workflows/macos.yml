@@ -16,7 +16,7 @@ jobs:
       run:
         shell: zsh -e {0}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false

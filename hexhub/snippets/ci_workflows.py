@@ -14,7 +14,9 @@ from hexhub.snippets.target import Target
 
 IMAGE = "elixir:1.18"
 ON_TAG = 'name: Publish\non:\n  push:\n    tags: ["v*"]\n'
-CHECKOUT = "- uses: actions/checkout@v4\n"
+CHECKOUT = "- uses: actions/checkout@v7\n"
+FORGEJO_CHECKOUT = "- uses: actions/checkout@v4\n"
+"""Later versions require Node.js 24, and a Forgejo job uses the older one from Debian."""
 SETUP_BEAM = """\
 - uses: erlef/setup-beam@v1
   env:
@@ -80,7 +82,7 @@ def forgejo_trusted(target: Target) -> str:
     """A Forgejo workflow that publishes a tag with trusted publishing."""
     # The checkout action needs Node.js, which neither the runner nor the image provides.
     install = "- run: apt-get update && apt-get install -y curl jq nodejs\n"
-    steps = install + CHECKOUT + _trusted_step(target)
+    steps = install + FORGEJO_CHECKOUT + _trusted_step(target)
     job = _job("publish", f"runs-on: docker\ncontainer: {IMAGE}", steps)
     return f"{ON_TAG}enable-openid-connect: true\n{job}"
 
