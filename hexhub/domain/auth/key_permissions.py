@@ -11,6 +11,7 @@ from hexhub.domain.core import cluster_version, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Errors, Forbidden, Invalid
+from hexhub.formats.configuration import key_presets
 from hexhub.formats.text.spelling import nearest
 from hexhub.schema import PUBLIC, Organization, Package, Permission
 
@@ -133,7 +134,7 @@ def parse(owner: str, item: object) -> Permission:
     kind, _, name = owner.partition(":")
     if domain == ADMINISTERS and resource is None and kind == "org":
         resource = name
-    if errors := _shape_problem(domain, resource):
+    if errors := _shape_problem(domain, resource, of_organization=kind == "org"):
         raise Invalid({"permissions": errors})
     assert isinstance(domain, str)
     assert resource is None or isinstance(resource, str)
@@ -153,11 +154,15 @@ def _find_misspelled_resource(item: dict[object, object]) -> str | None:
     return nearest("resource", suspects)
 
 
-def _shape_problem(domain: object, resource: object) -> Errors | None:
+def _shape_problem(domain: object, resource: object, *, of_organization: bool) -> Errors | None:
     if problem := validation.text(domain):
         return {"domain": problem}
     if domain not in permissions.DOMAINS:
-        return {"domain": "is invalid"}
+        preset = key_presets.closest_to_hexpm(
+            str(domain), names_package=resource is not None, of_organization=of_organization
+        )
+        advice = f": {domain} exists only on hex.pm; the closest preset is {preset}"
+        return {"domain": f"is invalid{advice if preset else ''}"}
     if resource is not None and validation.text(resource):
         return {"resource": "expected type string"}
     valid = {

@@ -51,6 +51,19 @@ def expand(
     return ["api:write", fetch, *(["organization"] if preset == ORG_ADMIN else [])]
 
 
+def closest_to_hexpm(domain: str, *, names_package: bool, of_organization: bool) -> str | None:
+    """Describe the preset that is closest to a permission that only hex.pm has."""
+    if domain not in ("publish", "owners", "keys", "members", "administration"):
+        return None
+    if of_organization and domain != "publish":
+        return f"{ORG_ADMIN} (the permissions api:write and organization)"
+    if names_package and domain in ("publish", "owners"):
+        return f"{PUBLISH}, limited to the package (the permission package:REPOSITORY/NAME)"
+    if domain == "publish":
+        return f"{PUBLISH_ONLY} (the permission releases)"
+    return f"{PUBLISH} (the permission api:write)"
+
+
 def _qualify(name: str, organization: str | None) -> str:
     return f"{organization}/{name}" if organization and "/" not in name else name
 

@@ -326,3 +326,26 @@ async def test_a_use_is_noted_at_most_once_in_five_minutes(
     assert await used_at() == first
     hub.clock.ahead += 2 * hub.minute
     assert await used_at() > first
+
+
+@pytest.mark.parametrize(
+    ("domain", "resource", "personal", "organization"),
+    [
+        ("publish", None, "publish-only (", "publish-only ("),
+        ("publish", "acme/core", "publish, limited", "publish, limited"),
+        ("owners", "acme/core", "publish, limited", "org-admin ("),
+        *(
+            (each, None, "publish (", "org-admin (")
+            for each in ("owners", "keys", "members", "administration")
+        ),
+    ],
+)
+async def test_a_permission_of_hexpm_is_refused_with_the_closest_preset(
+    hub, mara, name, domain, resource, personal, organization
+):
+    await hub.organization(name, mara)
+    key = {"name": name, "permissions": [{"domain": domain, "resource": resource}]}
+    for path, preset in (("/api/keys", personal), (f"/api/orgs/{name}/keys", organization)):
+        response = await mara.post(path, key)
+        assert f"the closest preset is {preset}" in response.errors["permissions"]["domain"]
+        assert (await mara.get(f"{path}/{name}")).status == 404
