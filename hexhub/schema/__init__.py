@@ -98,6 +98,7 @@ from hexhub.schema.publishing import (
     SecretFinding,
     SecretScan,
     StagedRelease,
+    StagedResult,
 )
 from hexhub.schema.rules import Policy, PolicyOverride, PolicyRules, Quota, Rule
 from hexhub.schema.sources import AllowedSource, SourceFile, SourceRepository
@@ -238,6 +239,7 @@ __all__ = [
     "SourceRepository",
     "SpentToken",
     "StagedRelease",
+    "StagedResult",
     "Token",
     "TwoFactor",
     "UpstreamRemoval",

@@ -103,6 +103,24 @@ class StagedRelease(Record, kw_only=True):
     staged_at: datetime
 
 
+@schema.table("staged_results", key=("repository", "package", "version", "kind"))
+class StagedResult(Record, kw_only=True):
+    """The status of a version's latest staged upload, which `mix hex.publish --wait` polls.
+
+    `kind` is `release` or `docs`. A stored `status` is `approved`, `rejected` or `expired`.
+    """
+
+    repository: str
+    package: str
+    version: str
+    kind: str
+    status: str
+    checksum: bytes
+    approval_checksum: bytes
+    staged_at: datetime
+    updated_at: datetime
+
+
 @schema.table("retentions", key=("repository", "package"))
 class Retention(Record, kw_only=True):
     """The retention policy of a repository or, with `package`, of one package.

@@ -16,7 +16,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.accounts import grants
 from hexhub.domain.auth import expiry
 from hexhub.domain.catalog import short_urls
-from hexhub.domain.publishing import approvals
+from hexhub.domain.publishing import approvals, approvals_results
 from hexhub.schema import Key
 from hexhub.task_runner import Batch, Task
 from hexhub.tasks.retention import purge
@@ -57,6 +57,16 @@ async def prune_short_urls(store: Store) -> None:
         del rows[: await store.transact_in_thread(short_urls.delete_excess, rows)]
 
 
+async def prune_staged_results(store: Store, now: datetime) -> None:
+    """Delete the results of approvals that no client still waits for."""
+    rows = await table_scans.read_in_thread(
+        store, lambda view: approvals_results.list_old(view, now)
+    )
+    size = approvals.BATCH_MAX
+    for start in range(0, len(rows), size):
+        await store.transact(approvals_results.delete_unchanged, rows[start : start + size])
+
+
 def task(store: Store, now: Callable[[], datetime]) -> Task:
     """Return the task that deletes expired credentials, releases and short URLs."""
 
@@ -67,6 +77,8 @@ def task(store: Store, now: Callable[[], datetime]) -> Task:
             with batch.item("staged releases"):
                 while await store.transact(approvals.delete_expired, now()):
                     pass
+            with batch.item("staged results"):
+                await prune_staged_results(store, now())
             with batch.item("expired releases"):
                 await purge(store, now())
             with batch.item("short URLs"):

@@ -301,6 +301,11 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
             move=Refuse("a release is awaiting approval: approve or reject it first"),
         ),
     ),
+    s.StagedResult: (
+        Expires("expired_rows", "after 7 days"),
+        OF_REPOSITORY,
+        OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=DELETE),
+    ),
     s.ExpiredRelease: (
         Expires("expired_rows", "after 7 days"),
         OF_REPOSITORY,

@@ -9,11 +9,11 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import organizations, permissions, users
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages, publishing_rules
-from hexhub.domain.core import audit, audit_params, mail_queue
+from hexhub.domain.core import audit, audit_params, mail_queue, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
-from hexhub.errors import Forbidden, Invalid, NotFound
+from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
 from hexhub.schema import PUBLIC, Organization, Owner, Package, User
 
 FULL, MAINTAINER = "full", "maintainer"
@@ -91,6 +91,40 @@ def put(
         recipients = [*(other.username for other in others), username]
         _notify(tx, recipients, "owner_added", owner, now)
     return owner
+
+
+def assign_at_publish(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    organization: str,
+    now: datetime,
+    *,
+    is_new: bool,
+) -> None:
+    """Transfer a new public package to the organization that its upload names.
+
+    Such a release is never staged. Any other upload can only confirm the package's organization.
+    Raises Invalid, Forbidden.
+    """
+    if governing_organization(tx, repository, name) == organization:
+        return
+    if repository != PUBLIC:
+        raise Invalid({"owner": f"a private package belongs to {repository}: omit the owner"})
+    if not is_new:
+        advice = f"omit it, and run `mix hex.owner transfer {name} ORGANIZATION`"
+        raise Invalid({"owner": f"applies only to the first release: {advice}"})
+    try:
+        permissions.require_write(origin.actor, administration=True)
+    except Unauthenticated:
+        raise Forbidden(
+            "this key cannot transfer a package to an organization: "
+            "use a key with the publish preset, or omit the owner"
+        ) from None
+    if len(organization) > validation.NAME_LENGTH_MAX or not tx.get(Organization, organization):
+        raise Invalid({"owner": "must be the name of an organization"})
+    put(tx, origin, repository, name, organization, FULL, transfer=True, now=now)
 
 
 def remove(

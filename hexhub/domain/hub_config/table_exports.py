@@ -151,6 +151,7 @@ UNREPORTED: Mapping[str, tuple[Stored, ...]] = {
         s.Mail,
         s.SecretScan,
         s.SignInFailures,
+        s.StagedResult,
         "first_release",
         "keys_told_until",
         "unattended",

@@ -21,7 +21,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import approvals_eligibility, permissions
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.cascade import cascade
-from hexhub.domain.catalog import packages, publishing_rules
+from hexhub.domain.catalog import owners, packages, publishing_rules
 from hexhub.domain.core import (
     audit,
     audit_params,
@@ -34,7 +34,14 @@ from hexhub.domain.core import (
 )
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR, Origin, Params
-from hexhub.domain.publishing import admission, ci_starters, docs, releases, secret_scans
+from hexhub.domain.publishing import (
+    admission,
+    approvals_results,
+    ci_starters,
+    docs,
+    releases,
+    secret_scans,
+)
 from hexhub.domain.publishing.admission import Action, Settings, Submission, UpstreamLookup
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.publishing.releases import Published
@@ -47,6 +54,7 @@ from hexhub.schema import (
     PackageMeta,
     Release,
     StagedRelease,
+    StagedResult,
     User,
 )
 
@@ -89,11 +97,12 @@ def publish(
     upstream: UpstreamLookup,
     *,
     search: secret_scans.RunningScan | None,
+    owner: str | None = None,
 ) -> Published | Staged:
     """Publish a release, or stage it for approval. Raises Invalid, Forbidden, NotFound.
 
     Authorization and admission run in the writing transaction, so a concurrent change to the owners
-    or rules cannot be missed.
+    or rules cannot be missed. `owner` is the organization that is to own the package.
     """
     name, scan = candidate.name, search.row if search is not None else None
     permissions.require_owner(tx, origin.actor, repository, name, "maintainer")
@@ -105,6 +114,7 @@ def publish(
         Action.PUBLISH, release, now, settings, sources, scan, replace, upstream, origin.actor
     )
     admission.check(tx, submission)
+    is_new = tx.get(Package, repository, name) is None
     result: Published | Staged
     if needed := publishing_rules.approvals(tx, repository, name):
         row = _new_row(release, candidate.meta, needed, now)
@@ -118,6 +128,8 @@ def publish(
         result = releases.put(tx, origin, release, candidate.meta, upstream.clash, now)
         package = result.package
         releases.notify_owners(tx, package, release, now)
+    if owner is not None:
+        owners.assign_at_publish(tx, origin, repository, name, owner, now, is_new=is_new)
     if scan is not None:
         secret_scans.publish(tx, origin, package, release, scan, now)
     return result
@@ -157,6 +169,7 @@ def _stage(
     )
     row = ci_starters.resolve(tx, row)
     tx.put(row)
+    approvals_results.discard(tx, row.release, docs_only=row.docs_only)
     _record(tx, origin, event, row, now)
     return Staged(row, replaced)
 
@@ -323,10 +336,11 @@ def approve(
     if not origin.operator and len(row.approvals) < row.needed:
         tx.put(row)
         return row
-    tx.delete(row)
     _notify_submitter(tx, row, "release_approved", "", now)
     # Events of different actors are ordered by time alone, and the publish follows the approval.
-    return _publish_approved(tx, row, now + timedelta(microseconds=1))
+    release = _publish_approved(tx, row, now + timedelta(microseconds=1))
+    approvals_results.conclude(tx, row, approvals_results.APPROVED, now)
+    return release
 
 
 def _check_reviewed(row: StagedRelease, reviewed: ReviewedChecksums) -> None:
@@ -405,13 +419,14 @@ def reject(
     if problem is None and len(str(reason)) > REASON_LENGTH_MAX:
         problem = f"should be at most {REASON_LENGTH_MAX} character(s)"
     validation.check({"reason": problem})
-    tx.delete(row)
+    approvals_results.conclude(tx, row, approvals_results.REJECTED, now)
     _record(tx, origin, "release.reject", row, now, reason=str(reason))
     _notify_submitter(tx, row, "release_rejected", str(reason), now)
 
 
 def _withdraw(tx: Transaction, origin: Origin, row: StagedRelease, now: datetime) -> None:
-    tx.delete(row)
+    # Hex has no status for a withdrawal.
+    approvals_results.conclude(tx, row, approvals_results.REJECTED, now)
     _record(tx, origin, "release.withdraw", row, now)
 
 
@@ -508,13 +523,13 @@ def delete_expired(tx: Transaction, now: datetime) -> int:
     expired = (row for row in tx.scan(StagedRelease) if now - row.staged_at > LIFETIME)
     old = list(islice(expired, BATCH_MAX))
     for row in old:
-        tx.delete(row)
+        approvals_results.conclude(tx, row, approvals_results.EXPIRED, now)
         _record(tx, OPERATOR, "release.reject", row, now, reason=EXPIRED)
         _notify_submitter(tx, row, "release_rejected", EXPIRED, now)
     return len(old)
 
 
-def path_of(row: StagedRelease) -> str:
+def path_of(row: StagedRelease | StagedResult) -> str:
     """The path of the review page."""
     return f"/staged/{row.repository}/{row.package}/{quote(row.version, safe='')}"
 

@@ -10,6 +10,7 @@ from cluster import Transaction
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, audit_params, objects
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.publishing import approvals_results
 from hexhub.errors import NotFound
 from hexhub.schema import Package, Release
 
@@ -29,6 +30,7 @@ def put(
     package = tx.get(Package, release.repository, release.package)
     if package is None:
         raise NotFound
+    approvals_results.discard(tx, release, docs_only=True)
     changed = msgspec.structs.replace(release, docs_checksum=checksum, updated_at=now)
     if release.docs_checksum != checksum:
         changed = objects.superseding(changed, release)

@@ -16,7 +16,7 @@ from hexhub.domain.core import audit, audit_params, mail_queue, objects, provena
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import batches, locks
-from hexhub.domain.publishing import admission
+from hexhub.domain.publishing import admission, approvals_results
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.rules import license_rules, upstream_names
 from hexhub.errors import BadRequest, Invalid, Malformed, NotFound
@@ -118,6 +118,7 @@ def put(
     package = packages.with_changes(package, now, meta=meta)
     tx.put(package)
     tx.put(release)
+    approvals_results.discard(tx, release, docs_only=False)
     if new and package.trusted_only:
         publishing_rules.set_trusted_only(tx, repository, name, True, now)
     params = audit_params.release(package, release) | (details or {})

@@ -30,6 +30,8 @@ PUBLISHER = Access(
 RELEASER = replace(PUBLISHER, publishing=True)
 UPLOADER = Access("owners, maintainers included", verified=False)
 """As PUBLISHER, but the package is known only once the tarball has been read."""
+POLLER = Access("owners, maintainers included")
+"""The handler checks the credential, so that every refusal is a 404."""
 ORGANIZATION_ADMIN = Access(
     "administrators of the organization", permission="write", administration=True
 )

@@ -15,7 +15,7 @@ from hexhub.http import bodies, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import StagedRelease
-from hexhub.sites.api import access, render
+from hexhub.sites.api import access, approvals as api_approvals, render
 from hexhub.sites.api.pipeline import api, repository
 from hexhub.sites.api.uploads import parse_in_thread
 
@@ -65,11 +65,7 @@ async def publish(call: Call) -> StreamResponse:
             call.now,
         )
     if isinstance(release, StagedRelease):
-        if release.docs_only:
-            call.message = responses.quoted_message(
-                f"the documentation of {release.package} {release.version} is awaiting approval"
-            )
-        release = release.release
+        return api_approvals.docs_response(call, release)
     response = responses.empty(201, headers={"Location": render.docs_archive_url(hub, release)})
     response.headers["Cache-Control"] = "public, max-age=60"
     return response

@@ -3052,6 +3052,7 @@ paths:
       parameters:
       - $ref: '#/components/parameters/name'
       - $ref: '#/components/parameters/replace'
+      - $ref: '#/components/parameters/owner'
       - $ref: '#/components/parameters/otp'
       requestBody:
         required: true
@@ -3241,7 +3242,7 @@ paths:
               format: binary
       responses:
         '201':
-          description: Published. The archive URL is in `location`.
+          description: The archive URL is in `location`. The body is empty, or a StagedStatus for staged docs.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -3540,6 +3541,7 @@ paths:
       operationId: post_publish
       parameters:
       - $ref: '#/components/parameters/replace'
+      - $ref: '#/components/parameters/owner'
       - $ref: '#/components/parameters/otp'
       requestBody:
         required: true
@@ -3974,6 +3976,7 @@ paths:
       - $ref: '#/components/parameters/repository'
       - $ref: '#/components/parameters/name'
       - $ref: '#/components/parameters/replace'
+      - $ref: '#/components/parameters/owner'
       - $ref: '#/components/parameters/otp'
       requestBody:
         required: true
@@ -4167,7 +4170,7 @@ paths:
               format: binary
       responses:
         '201':
-          description: Published. The archive URL is in `location`.
+          description: The archive URL is in `location`. The body is empty, or a StagedStatus for staged docs.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -4473,6 +4476,7 @@ paths:
       parameters:
       - $ref: '#/components/parameters/repository'
       - $ref: '#/components/parameters/replace'
+      - $ref: '#/components/parameters/owner'
       - $ref: '#/components/parameters/otp'
       requestBody:
         required: true
@@ -5872,6 +5876,156 @@ paths:
       - key: []
       - bearer: []
       - basic: []
+  /packages/{name}/releases/{version}/staged:
+    get:
+      tags:
+      - releases
+      summary: Get the status of a staged release
+      operationId: get_packages_name_releases_version_staged
+      parameters:
+      - $ref: '#/components/parameters/name'
+      - $ref: '#/components/parameters/version'
+      responses:
+        '200':
+          description: The status, for a credential that may publish the package.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/StagedStatus'
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - key: []
+      - bearer: []
+      - basic: []
+  /packages/{name}/releases/{version}/docs/staged:
+    get:
+      tags:
+      - docs
+      summary: Get the status of staged docs
+      operationId: get_packages_name_releases_version_docs_staged
+      parameters:
+      - $ref: '#/components/parameters/name'
+      - $ref: '#/components/parameters/version'
+      responses:
+        '200':
+          description: The status, for a credential that may publish the package.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/StagedStatus'
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - key: []
+      - bearer: []
+      - basic: []
+  /repos/{repository}/packages/{name}/releases/{version}/staged:
+    get:
+      tags:
+      - releases
+      summary: Get the status of a staged release
+      operationId: get_repos_repository_packages_name_releases_version_staged
+      parameters:
+      - $ref: '#/components/parameters/repository'
+      - $ref: '#/components/parameters/name'
+      - $ref: '#/components/parameters/version'
+      responses:
+        '200':
+          description: The status, for a credential that may publish the package.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/StagedStatus'
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - key: []
+      - bearer: []
+      - basic: []
+  /repos/{repository}/packages/{name}/releases/{version}/docs/staged:
+    get:
+      tags:
+      - docs
+      summary: Get the status of staged docs
+      operationId: get_repos_repository_packages_name_releases_version_docs_staged
+      parameters:
+      - $ref: '#/components/parameters/repository'
+      - $ref: '#/components/parameters/name'
+      - $ref: '#/components/parameters/version'
+      responses:
+        '200':
+          description: The status, for a credential that may publish the package.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/StagedStatus'
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - key: []
+      - bearer: []
+      - basic: []
   /repos/{repository}/staged:
     get:
       tags:
@@ -6545,6 +6699,13 @@ components:
         - downloads
         - inserted_at
         - updated_at
+    owner:
+      name: owner
+      in: query
+      required: false
+      description: The organization that is to own a new public package.
+      schema:
+        type: string
     replace:
       name: replace
       in: query
@@ -6695,6 +6856,32 @@ components:
             - $ref: '#/components/schemas/Error'
         application/vnd.hex+erlang: {}
   schemas:
+    StagedStatus:
+      type: object
+      properties:
+        status:
+          type: string
+          enum: [staged, approved, rejected, expired]
+        name:
+          type: string
+        kind:
+          type: string
+          enum: [release, docs]
+        approval_checksum:
+          type: string
+          description: Changes when the release or its docs are uploaded again.
+        expires_at:
+          type: string
+          format: date-time
+        version:
+          type: string
+        checksum:
+          type: string
+        html_url:
+          type: string
+        url:
+          type: string
+      required: [approval_checksum, checksum, expires_at, html_url, kind, name, status, url, version]
     StagedRelease:
       type: object
       properties:
@@ -7113,6 +7300,7 @@ components:
       - url
     Release:
       type: object
+      description: The response to a staged upload also has the fields of StagedStatus.
       properties:
         version:
           type: string

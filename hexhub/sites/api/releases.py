@@ -144,7 +144,7 @@ async def _publish(
 
     The rules are checked before both steps, so a rejected publish leaves nothing behind.
     """
-    hub = call.hub
+    hub, owner = call.hub, call.parameter("owner")
     if candidate.unqualified_requirements:
         # Before the upstream lookup, which must not see the names of private packages.
         with hub.store.view() as view:
@@ -163,7 +163,11 @@ async def _publish(
     )
     try:
         published = await hub.store.transact_after(
-            storing.store, approvals.publish, *arguments, search=storing.search
+            storing.store,
+            approvals.publish,
+            *arguments,
+            search=storing.search,
+            owner=None if owner is None else str(owner),
         )
     except admission.AlreadyPublished:
         call.message = responses.quoted_message("this exact release is already published")

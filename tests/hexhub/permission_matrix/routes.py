@@ -220,6 +220,11 @@ OF_RELEASE = "/releases/{version}"
 def _of_packages(name: str, read: Rule, fetch: Rule, publish: Rule, own: Rule) -> dict[str, Ask]:
     """The routes of one package."""
     again = partial(_published, name)
+
+    def polls(caller: Caller) -> bool:
+        """Unlike an upload, a poll with a user's token needs no second factor."""
+        return publish(replace(caller, token=False))
+
     return {
         "GET ": ask(read),
         "GET /audit-logs": ask(read),
@@ -231,6 +236,8 @@ def _of_packages(name: str, read: Rule, fetch: Rule, publish: Rule, own: Rule) -
         "GET /owners/{who}": ask(read),
         "POST /releases": ask(publish, data=NO_ARCHIVE),
         f"GET {OF_RELEASE}/provenance": ask(read, found=False),
+        f"GET {OF_RELEASE}/staged": ask(polls, found=False),
+        f"GET {OF_RELEASE}/docs/staged": ask(polls, found=False),
         f"GET {OF_RELEASE}/secrets": ask(publish),
         f"DELETE {OF_RELEASE}": ask(publish, again=again),
         f"POST {OF_RELEASE}/retire": ask(publish, {}),
@@ -397,7 +404,8 @@ BUILD_READS = ["GET "] + [
     f"GET {OF_RELEASE}{rest}"
     for rest in ("", "/docs", "/download", "/docs/download", "/provenance")
 ]
-UPLOADS = ["POST /releases", f"POST {OF_RELEASE}/docs"]
+POLLS = [f"GET {OF_RELEASE}/staged", f"GET {OF_RELEASE}/docs/staged"]
+UPLOADS = ["POST /releases", f"POST {OF_RELEASE}/docs", *POLLS]
 _also("publish:pub", "", "GET /users/me", "GET /packages", "POST /check", "POST /publish")
 _also("publish:pub", "/packages/{name}", *BUILD_READS, *UPLOADS)
 _also("publish:acme/sec", "", "GET /packages", "POST /check")

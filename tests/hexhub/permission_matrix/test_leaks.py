@@ -108,6 +108,12 @@ NEED_PREPARATION = {
     # Steps of a sign-in, redirects and the 404 page
     *("/login/confirm/link", "/oauth/authorize", "/oauth/device/authorize", "/l/{code}"),
     *("/dev/dashboard", "/dev/dashboard/{rest*}", "/{path*}"),
+    # Staged uploads
+    *(
+        f"/api{prefix}/packages/{{name}}/releases/{{version}}{docs}/staged"
+        for prefix in ("", "/repos/{repository}")
+        for docs in ("", "/docs")
+    ),
     # Administration
     *("/admin/jobs/{id}", "/admin/jobs/{id}/live", "/api/admin/backups"),
     *("/api/admin/jobs/{id}", "/api/admin/jobs/{id}/result", "/api/admin/sources/bytes"),

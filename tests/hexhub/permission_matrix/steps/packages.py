@@ -39,7 +39,10 @@ async def review(probe):
     for _, name, api in PACKAGES:
         await probe.patch(f"{api}/packages/{name}/publishing", {"approvals": 1}, by=judge())
         await stage(api, name, "0.1.0")
-        await probe.post(f"{api}/packages/{name}/releases/0.1.0/reject", REASON, by=judge())
+        releases = f"{api}/packages/{name}/releases"
+        await probe.get(f"{releases}/0.1.0/staged")
+        await probe.post(f"{releases}/0.1.0/reject", REASON, by=judge())
+        await probe.get(f"{releases}/0.1.0/staged")
         tarball = package(name, "0.2.0")
         await world.boss("POST", f"{api}/publish", data=tarball)
         await probe.post(
@@ -47,6 +50,9 @@ async def review(probe):
             {"checksum": sha256(tarball).hexdigest()},
             by=judge(),
         )
+        await world.boss("POST", f"{releases}/0.2.0/docs", data=docs("zzwriterstaged"))
+        await probe.get(f"{releases}/0.2.0/docs/staged")
+        await world.boss("DELETE", f"{releases}/0.2.0/docs")
     await probe.post("/api/admin/staged/acme/sec/0.3.0/reject", await stage(api, "sec", "0.3.0"))
     staged = await stage(api, "sec", "0.4.0")
     await probe.post(

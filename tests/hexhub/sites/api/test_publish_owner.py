@@ -1,0 +1,80 @@
+"""`?owner=ORG`, with which Hex 2.7 creates a public package for an organization."""
+
+import pytest
+
+from tests.hexhub.packages import docs, package
+from tests.hexhub.sites.api.test_approvals import ask, olaf as olaf
+
+OAK = "/api/packages/oak"
+
+
+@pytest.fixture(autouse=True)
+async def organizations(hub, mara, olaf):
+    await hub.organization("acme", mara, olaf="admin")
+    await hub.organization("globex", mara)
+
+
+async def publish(caller, owner, version="1.0.0", path=f"{OAK}/releases"):
+    return await caller.post(f"{path}?owner={owner}", data=package("oak", version))
+
+
+async def owners(caller):
+    return [each["username"] for each in (await caller.get(f"{OAK}/owners")).value]
+
+
+@pytest.mark.parametrize("path", ["/api/publish", f"{OAK}/releases"])
+async def test_a_new_package_is_transferred(mara, path):
+    response = await publish(mara, "acme", path=path)
+    assert (response.status, response.value["publisher"]["username"]) == (201, "mara")
+    assert await owners(mara) == ["acme"]
+    events = [each["action"] for each in (await mara.get(f"{OAK}/audit-logs")).value]
+    assert events == ["owner.transfer", "release.publish"]
+    assert (await publish(mara, "acme", path=path)).status == 200
+
+
+@pytest.mark.parametrize(
+    ("account", "permissions", "is_allowed"),
+    [
+        ("mara", ["api:write"], True),
+        ("mara", ["releases"], False),
+        ("globex", ["api:write"], False),
+        ("globex", ["releases", "organization"], True),
+    ],
+)
+async def test_the_authority_is_that_of_a_transfer(hub, mara, account, permissions, is_allowed):
+    key = await hub.key(account, *permissions, organization=account != "mara")
+    assert (await key.publish(package("elm"))).status == 201
+    transfer = await key.put("/api/packages/elm/owners/acme", {"transfer": True})
+    assert (transfer.status == 204) == is_allowed
+    assert (await publish(key, "acme")).status == (201 if is_allowed else 403)
+    assert (await mara.get(OAK)).status == (200 if is_allowed else 404)
+
+
+@pytest.mark.parametrize("owner", ["missing", "olaf", "hexpm", "", "x" * 2000, "🌳" * 100], ids=len)
+async def test_an_invalid_owner_publishes_nothing(mara, owner):
+    assert (await publish(mara, owner)).errors == {"owner": "must be the name of an organization"}
+    assert (await mara.get(OAK)).status == 404
+
+
+async def test_a_later_release_cannot_change_the_owner(mara):
+    await mara.publish(package("oak"))
+    assert "mix hex.owner transfer oak" in (await publish(mara, "acme", "1.1.0")).errors["owner"]
+    assert await owners(mara) == ["mara"]
+    assert (await mara.get(f"{OAK}/releases/1.1.0")).status == 404
+
+
+async def test_a_private_package_accepts_only_its_organization(mara):
+    path = "/api/repos/acme/publish"
+    assert "belongs to acme" in (await publish(mara, "globex", path=path)).errors["owner"]
+    assert (await publish(mara, "acme", path=path)).status == 201
+
+
+async def test_the_approvals_of_the_owner_apply_to_every_later_upload(hub, mara, olaf):
+    await ask(hub, 1)
+    assert "status" not in (await publish(mara, "acme")).value
+    assert (await mara.post(f"{OAK}/releases/1.0.0/docs", data=docs())).value["status"] == "staged"
+    assert (await publish(mara, "globex", "1.1.0")).status == 422
+    assert (await mara.get(f"{OAK}/releases/1.1.0/staged")).status == 404
+    assert (await publish(mara, "acme", "1.1.0")).value["status"] == "staged"
+    assert (await olaf(f"{OAK}/releases/1.1.0")).status == 200
+    assert await owners(mara) == ["acme"]
