@@ -191,6 +191,11 @@ _CLOUD = (
 
 _SOURCES = (
     _prefixed("GitHub token", f"{B62}{{36,}}", "ghp_", "gho_", "ghu_", "ghs_", "ghr_"),
+    Rule(
+        "GitHub token",  # ghs_APPID_JWT, in which only the signature is random
+        (r"(?-i:\bghs_[0-9]{1,20}_ey)",),
+        rf"\bghs_[0-9]{{1,20}}_ey{URL_SAFE}{{10,}}\.{URL_SAFE}{{10,}}\.({URL_SAFE}{{40,}})",
+    ),
     _prefixed("GitHub fine-grained access token", f"{B62}{{22}}_{B62}{{59}}", "github_pat_"),
     _prefixed("GitLab personal access token", f"{URL_SAFE}{{20,}}", "glpat-"),
     _prefixed(
@@ -213,6 +218,7 @@ _SOURCES = (
 )
 
 _REGISTRIES = (
+    Rule("Hex API key", (rf"(?-i:\bhex_{HEX}{{16}})",), rf"\bhex_({HEX}{{40}})\b"),
     _named("Hex API key", f"{HEX}{{32}}", "hex_api_key", "hexpm", "hexhub", "hub_key", entropy=3),
     Rule(
         "key of a Hex configuration",
@@ -280,6 +286,12 @@ _CHAT = (
         "Microsoft Teams webhook address",
         ("webhook.office.com",),
         rf"webhook\.office\.com/webhookb2/{UUID}@{UUID}/IncomingWebhook/({HEX}{{32}})",
+    ),
+    Rule(
+        "Microsoft Teams webhook address",  # a Workflows URL
+        (r"powerplatform\.com", r"logic\.azure\.com"),
+        r"\.(?:powerplatform|logic\.azure)\.com[:/][^\s\"'<>]*?/paths/invoke[^\s\"'<>]*?"
+        rf"sig=({URL_SAFE}{{40,}})",
     ),
     Rule(
         "Telegram bot token",
