@@ -220,7 +220,7 @@ async def _try_mail(server: mail_server.MailServer) -> str | None:
 
 
 def check_upstream(config: Config) -> Iterator[Finding]:
-    """Check the upstream's reachability (through any configured proxy) and clock skew."""
+    """Check the upstream's reachability (through any configured proxy), access and clock skew."""
     if not config.upstream_enabled:
         return
     if config.offline:
@@ -235,7 +235,7 @@ def check_upstream(config: Config) -> Iterator[Finding]:
     host = urlsplit(config.upstream_repo_url).hostname
     before = now()
     try:
-        date = asyncio.run(_fetch_upstream_time(config))
+        date, refusal = asyncio.run(_probe_upstream(config))
     except (ClientError, Failed, OSError, ValueError) as error:
         reason = str(error) or type(error).__name__
         if isinstance(error, ClientSSLError | Failed):
@@ -244,21 +244,31 @@ def check_upstream(config: Config) -> Iterator[Finding]:
             fix = "allow it in the firewall, set HTTPS_PROXY, or set OFFLINE=true"
         yield Finding("upstream", "note", f"{host} cannot be reached ({reason})", fix)
         return
-    yield Finding("upstream", "ok", f"{host} is reachable")
+    if refusal:
+        fix = "check HEXHUB_UPSTREAM_AUTH_KEY"
+        yield Finding("upstream", "note", f"{host} refused the request ({refusal})", fix)
+    else:
+        yield Finding("upstream", "ok", f"{host} is reachable")
     if date is not None:
         between = before + (now() - before) / 2
         # The Date header is truncated to whole seconds, so add the mean error.
         yield _clock(f"of {host}", (date - between).total_seconds() + 0.5)
 
 
-async def _fetch_upstream_time(config: Config) -> datetime | None:
-    """Return the time in the upstream's Date header, if it sends one. Errors have one too."""
+async def _probe_upstream(config: Config) -> tuple[datetime | None, str]:
+    """Return the time in the upstream's Date header, and its refusal if it explains one."""
+    from hexhub.mirror.client import refusal_messages  # deferred for startup time
+
+    key = config.upstream_auth_key.reveal() if config.upstream_auth_key else None
+    url, headers = f"{config.upstream_repo_url}/names", {"Authorization": key} if key else {}
     ca_file = config.upstream_ca_file
     client = create_client("doctor", time_s=DIAL_S, ca_file=ca_file, proxy=proxy_for)
     try:
-        async with client.open("HEAD", config.upstream_repo_url + "/") as response:
+        async with client.open("HEAD", url, headers=headers) as response:
             text = response.headers.get("Date")
+            message = refusal_messages.extract(response.status, response.headers, key)
     finally:
         await client.close()
     found = parsedate_to_datetime(text) if text else None
-    return found if found is None or found.tzinfo else None
+    refusal = refusal_messages.describe(response.status, message) if message else ""
+    return (found if found is None or found.tzinfo else None), refusal

@@ -30,7 +30,7 @@ from hexhub.errors import (
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.formats.repository.resource_path import KEY_LISTS
 from hexhub.health.member_health import Watch, unwatched
-from hexhub.mirror.client import response_info, retries
+from hexhub.mirror.client import refusal_messages, response_info, retries
 from hexhub.mirror.client.connection_slots import ConnectionSlots
 from hexhub.mirror.client.latency import Latency
 from hexhub.mirror.client.response_info import HUB_HEADER, ResponseInfo
@@ -150,12 +150,19 @@ class Fetched:
 class AccessDenied(NotFound):
     """A 403: a missing file in an object store, or a refusal by the upstream or a web filter."""
 
+    status = 403
+
+    def __init__(self, *, upstream_message: str = "") -> None:
+        super().__init__()
+        self.upstream_message = upstream_message
+
 
 class KeyRejected(BadUpstreamResponse):
     """A 401 or 402: the key is missing or wrong, or the license has expired."""
 
-    def __init__(self, message: str, status: int) -> None:
+    def __init__(self, message: str, status: int, upstream_message: str = "") -> None:
         super().__init__(message)
+        self.upstream_message = upstream_message
         self.status = status
 
 
@@ -181,6 +188,7 @@ class Upstream:
         self.has_sent_hub_header = False
         self.watch: Watch = unwatched
         self.spool = spool
+        self._refusals = refusal_messages.RefusalLog(settings.name, clock)
         self._slots = ConnectionSlots(settings.connections)
         self._client = http_client.Client(
             user_agent=settings.user_agent,
@@ -309,10 +317,11 @@ class Upstream:
         headers = self.settings.credentials("repo") | ({"If-None-Match": etag} if etag else {})
         async with self._client.open("GET", url, headers=headers, redirects=REDIRECTS_MAX) as reply:
             status = reply.status
+            message = self._refusals.record(status, reply.headers, self.settings.auth_key)
         is_listless = status in GONE if self.name == PUBLIC else status < 500
         if status in (200, 304) or (is_listless and not known_path):
             return ""
-        return f"the upstream returned status {status} for /{path}"
+        return f"the upstream returned {refusal_messages.describe(status, message)} for /{path}"
 
     async def probe_public_key(self) -> Fetched:
         """Request the repository's public key once, with the timeout of a probe.
@@ -445,14 +454,17 @@ class Upstream:
         status = response.status
         if status == 200:
             return
+        message = self._refusals.record(status, response.headers, self.settings.auth_key)
         if status in GONE:
-            raise AccessDenied if status == 403 else NotFound
+            raise AccessDenied(upstream_message=message) if status == 403 else NotFound
         if status in (401, 402) and self.name != PUBLIC:
             advice = "an administrator must check its license and key (hexhub doctor)"
-            raise KeyRejected(f"the upstream {self.name} refused the request: {advice}", status)
+            raise KeyRejected(
+                f"the upstream {self.name} refused the request: {advice}", status, message
+            )
         if status == 401:
             given = "rejected" if self.settings.auth_key else "requires authentication: set"
-            raise KeyRejected(f"the upstream {given} UPSTREAM_AUTH_KEY", status)
+            raise KeyRejected(f"the upstream {given} UPSTREAM_AUTH_KEY", status, message)
         if response_info.FAILURE_HEADER in response.headers:
             raise ReportedSignatureFailure
         retries.check_status(response, self._clock)

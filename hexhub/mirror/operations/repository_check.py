@@ -15,6 +15,7 @@ from hexhub.errors import BadUpstreamResponse, HubError, Invalid, Malformed, Not
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
 from hexhub.formats.repository import registry as wire, registry_chunks, resource_path
+from hexhub.mirror.client import refusal_messages
 from hexhub.mirror.client.upstream import SMALL, AccessDenied, Fetched, KeyRejected, Upstream
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import (
@@ -77,22 +78,30 @@ async def _verify_any(upstream: Upstream, trust: Trust, packages: Sequence[str])
         except _TarballsRefused as failure:
             failures.append(failure)
         except KeyRejected as error:
-            failures.append(_key_failure(upstream, f"status {error.status}"))
-        except AccessDenied:
-            failures.append(_key_failure(upstream, "status 403", f"it has no package {name}"))
-        except NotFound:
-            failures.append(_key_failure(upstream, "status 404", f"it has no package {name}"))
+            failures.append(_key_failure(upstream, error))
+        except NotFound as error:
+            failures.append(_key_failure(upstream, error, f"it has no package {name}"))
     raise failures[0]
 
 
-def _key_failure(upstream: Upstream, status: str, alternative: str = "") -> _Failure:
+def _describe(error: NotFound | KeyRejected) -> str:
+    if isinstance(error, AccessDenied | KeyRejected):
+        return refusal_messages.describe(error.status, error.upstream_message)
+    return "status 404"
+
+
+def _key_failure(
+    upstream: Upstream, error: NotFound | KeyRejected, alternative: str = ""
+) -> _Failure:
     cause = (
         "the key is wrong or the license has expired"
         if upstream.settings.auth_key
         else "the upstream requires a key"
     )
     otherwise = f", or {alternative}" if alternative else ""
-    return _Failure("key", f"the upstream refused the request ({status}): {cause}{otherwise}")
+    return _Failure(
+        "key", f"the upstream refused the request ({_describe(error)}): {cause}{otherwise}"
+    )
 
 
 async def _listed(upstream: Upstream, trust: Trust) -> list[str]:
@@ -105,12 +114,9 @@ async def _listed(upstream: Upstream, trust: Trust) -> list[str]:
     try:
         names = await _fetch(upstream, "names", read, verification.RESOURCE_SIZE_MAX)
     except KeyRejected as error:
-        raise _key_failure(upstream, f"status {error.status}") from None
+        raise _key_failure(upstream, error) from None
     except NotFound as error:
-        status = 403 if isinstance(error, AccessDenied) else 404
-        raise _key_failure(
-            upstream, f"status {status}", f"the URL is wrong, or {no_list}"
-        ) from None
+        raise _key_failure(upstream, error, f"the URL is wrong, or {no_list}") from None
     valid = [name for name in names if resource_path.parse(f"packages/{name}")]
     if not valid:
         raise _Failure("packages", "the upstream lists no packages, so nothing could be tested")
@@ -133,12 +139,11 @@ async def _verify_package(upstream: Upstream, trust: Trust, name: str) -> Outcom
         try:
             await _verify_tarball(upstream, name, package, release)
         except (AccessDenied, KeyRejected) as error:
-            status = error.status if isinstance(error, KeyRejected) else 403
-            if status == 401:
+            if error.status == 401:
                 raise
             refused = (
                 refused
-                or f"lists {name} {release.version} but refused its tarball (status {status})"
+                or f"lists {name} {release.version} but refused its tarball ({_describe(error)})"
             )
             continue
         verified = f"downloaded and verified {name} {release.version}"
@@ -221,7 +226,7 @@ async def fetch_public_key(upstream: Upstream, fingerprint: str) -> RSAPublicKey
         except NotFound:
             continue
         except KeyRejected as error:
-            raise Invalid({"key": str(_key_failure(upstream, f"status {error.status}"))}) from None
+            raise Invalid({"key": str(_key_failure(upstream, error))}) from None
         except (_Failure, Unreachable, TimeoutError) as error:
             raise Invalid({"url": str(error) or "the upstream did not respond"}) from None
         if (served := signing_key.fingerprint(key)) != fingerprint:
