@@ -61,3 +61,14 @@ def test_the_upstream_check_runs_each_day():
     ((schedule,), (job,)) = workflow[True]["schedule"], workflow["jobs"].values()
     assert schedule["cron"].endswith(" * * *")
     assert job["steps"][-1]["run"] == "./scripts/check_upstream.sh"
+
+
+def test_the_pins_and_the_image_are_audited_each_week():
+    workflow = yaml.safe_load(WORKFLOW.with_name("audit.yml").read_text())
+    (schedule,) = workflow[True]["schedule"]
+    assert schedule["cron"].endswith(" * * 1")
+    audit = workflow["jobs"]["pins"]["steps"][-1]["run"].split()
+    assert {"pip-audit", "--strict", "constraints.txt"} <= set(audit)
+    build, scan = workflow["jobs"]["image"]["steps"][-2:]
+    assert f"--pull --tag {scan['with']['image']} " in build["run"]
+    assert scan["with"]["fail-build"]
