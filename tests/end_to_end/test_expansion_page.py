@@ -7,6 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from tests.deploy.manual import blocks
 from tests.end_to_end.test_backup import archive_blocks
 from tests.end_to_end.test_production_pages import (
     CA,
@@ -20,11 +21,24 @@ from tests.support.own_network import own_network
 
 pytestmark = pytest.mark.timeout(900)  # the fixtures install packages
 
-SECTION = (
-    read_page("cluster.md").partition("## Expand the production setup")[2].partition("\n## ")[0]
-)
-LISTEN, JOIN, PREPARE = map(textwrap.dedent, re.findall(r"```sh\n(.*?) *```", SECTION, re.S))
-SECOND, THIRD = re.findall(r"HEXHUB_NODE_NAME=.*?:5000", SECTION)
+
+def private(commands):
+    return commands.replace("gen-config caddy", "gen-config caddy --tls-internal")
+
+
+def commands_of(page, heading):
+    return [private(textwrap.dedent(each)) for each in blocks(f"operations/{page}", heading)]
+
+
+def inline_command(heading, start, page="cluster.md"):
+    return re.search(rf"`(\S*hexhub {start}.*?)`", read_page(page).partition(f"# {heading}\n")[2])[
+        1
+    ]
+
+
+EXPAND, JOIN, CHECK = commands_of("cluster.md", "Expand the production setup")
+SCP = "scp() { cp -r settings/hexhub /etc/; }\n"
+"""These machines have no SSH server. tests/deploy/systemd runs the real command."""
 
 
 def connect(machines):
@@ -48,11 +62,14 @@ def machines(hub, shared, tmp_path_factory):
             for _ in range(2)
         ]
         connect([hub, *others])
-        hub.run(LISTEN.replace("gen-config caddy", "gen-config caddy --tls-internal"))
-        hub.run("cp -r /etc/hexhub settings; tar cf installation.tar -C /opt hexhub")
-        for machine, own in zip(others, (SECOND, THIRD), strict=True):
-            machine.run("tar xf installation.tar -C /opt; cp -r settings ~/hexhub-settings")
-            machine.run(PREPARE + JOIN.replace(SECOND, own))
+        hub.run(EXPAND)
+        hub.doctor_before_joins = hub.try_run(CHECK)
+        hub.run(
+            "install -m 600 /dev/null /etc/hexhub/previous-secret\n"
+            "mkdir settings; cp -r /etc/hexhub settings; tar cf installation.tar -C /opt hexhub"
+        )
+        for machine in others:
+            machine.run(f"tar xf installation.tar -C /opt\n{SCP}{JOIN}hexhub health ready")
         yield [hub, *others]
 
 
@@ -73,6 +90,55 @@ def assert_one_hub(machines):
 
 def test_the_expanded_setup_is_one_hub(machines):
     assert_one_hub(machines)
+
+
+def test_the_expansion_takes_at_most_ten_commands():
+    commands = EXPAND + 2 * JOIN + CHECK
+    assert len(commands.splitlines()) <= 10
+    assert not re.search(r"[;&|]|\$\(", commands)
+
+
+def test_members_that_have_not_joined_are_reported(machines):
+    checked = machines[0].doctor_before_joins
+    assert checked.code != 0
+    assert "hub3 is listed, but has not joined" in checked.stdout
+    assert "hub3 is listed, but has not joined" in checked.stderr  # from `cluster status`
+
+
+def test_the_service_can_read_only_the_copied_files_that_it_uses(machines):
+    readable = machines[1].run("cd /etc/hexhub; find * -group hexhub -o -perm /o=r").stdout
+    assert readable.split() == ["hexhub.env", "hexhub.toml", "passphrase", "secret"]
+
+
+def test_repeating_the_commands_changes_no_setting(machines):
+    for machine, commands in zip(machines, (EXPAND, SCP + JOIN), strict=False):
+        before = machine.run("sort /etc/hexhub/*").stdout
+        machine.run(f"{commands}systemctl reload hexhub")
+        assert machine.run("sort /etc/hexhub/*").stdout == before
+    assert_one_hub(machines)
+
+
+def test_a_replacement_recovers_from_a_copy_with_an_outdated_secret(machines):
+    first, second, _ = machines
+    second.run("systemctl stop hexhub; rm -r /var/lib/hexhub; printf %064d 0 > /etc/hexhub/secret")
+    first.run("hexhub health ready --wait 60")
+    impatient = (
+        "import hexhub.cli as c, hexhub.cli.server.service_install as s; "
+        "s.START_TIMEOUT_S = 20; c.main()"
+    )
+    waiting = second.try_run(f"/opt/hexhub/bin/python -c '{impatient}' service install --join")
+    assert (waiting.code, "not a ready member" in waiting.stderr) == (6, True)
+    second.run("hexhub health live --wait 60")
+    first.run(inline_command("Replace a dead node", "cluster remove"))
+    assert "another root secret" in second.run(SCP + JOIN).stderr
+    assert_one_hub(machines)
+
+
+def test_saved_settings_can_be_installed_manually(machines, shared, tmp_path):
+    prepare, _ = commands_of("backup.md", "Prepare a new machine")
+    with debian_machine(tmp_path, shared) as machine:
+        machine.run("tar xf installation.tar -C /opt; cp -r settings/hexhub ~/hexhub-settings")
+        assert HOST in machine.run(f"{prepare}hexhub config check; hexhub config show").stdout
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])

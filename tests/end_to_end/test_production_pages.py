@@ -64,10 +64,14 @@ def shared(tmp_path_factory):
     shutil.copy(ROOT / "constraints.txt", folder)
     (folder / "core.tar").write_bytes(TARBALL)
     (folder / "public.tar").write_bytes(PUBLIC_TARBALL)
+    collect_packages(folder)
+    return folder
+
+
+def collect_packages(folder):
     collect, _ = section("install.md", "## Offline installation")
     environment = os.environ | {"PATH": "/usr/bin:/bin"}  # Debian's Python, and this user's index
     subprocess.run(["bash", "-euc", collect], cwd=folder, env=environment, check=True)
-    return folder
 
 
 @pytest.fixture(scope="module")

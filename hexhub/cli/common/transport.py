@@ -16,6 +16,7 @@ import click
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.failures import ConnectionFailed, Failed
+from hexhub.config import service_paths
 from hexhub.formats.text.control_characters import for_terminal
 from hexhub.local import control_socket
 
@@ -141,6 +142,8 @@ class SocketTransport:
     @contextmanager
     def _connection_errors(self) -> Iterator[None]:
         advice = "start one with `hexhub serve`, or specify its --data-dir"
+        if self.node_dir == service_paths.DATA and service_paths.UNIT.exists():
+            advice = "the service is stopped or still starting: see `systemctl status hexhub`"
         try:
             yield
             return

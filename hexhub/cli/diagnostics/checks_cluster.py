@@ -8,6 +8,7 @@ from typing import Any
 
 from hexhub.cli.diagnostics.checks_identity import identity_findings
 from hexhub.cli.diagnostics.checks_local import Finding
+from hexhub.cli.diagnostics.checks_member_list import check_member_list
 from hexhub.cli.diagnostics.checks_settings import settings_findings
 from hexhub.cli.diagnostics.checks_upgrade import check_schema
 from hexhub.cli.diagnostics.cluster_state import inactivity, read_state
@@ -30,6 +31,7 @@ def check_membership(options: Options) -> Iterator[Finding]:
         yield Finding("membership", "note", "this node is drained", "hexhub cluster undrain")
     yield from identity_findings(state)
     yield from settings_findings(state)
+    yield from check_member_list(options, state)
     if state.get("backups_unassigned"):
         problem = "backups have stopped, because no available voter has the backup settings"
         yield Finding(

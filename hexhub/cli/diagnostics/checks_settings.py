@@ -37,7 +37,7 @@ def settings_findings(state: Mapping[str, Any]) -> Iterator[Finding]:
 
 def _find_possible_new_hubs(state: Mapping[str, Any]) -> Iterator[Finding]:
     fix = (
-        "set CLUSTER_NODES there, and a CLUSTER_JOIN that names another member. With "
+        "set CLUSTER_JOIN there to the list of all voters. With "
         "CLUSTERING_ENABLED, set CLUSTER_EXPECT to the number of voters instead"
     )
     for member in state["members"]:

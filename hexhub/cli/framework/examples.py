@@ -113,6 +113,8 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "serve": ("--port 4000 --data-dir /var/lib/hexhub",),
     "service install": (
         "--url https://hub.example.com --behind-proxy 127.0.0.1 --backup-dir /var/backups/hexhub",
+        "--cluster hex_hub1@10.0.0.1,hub2@10.0.0.2,hub3@10.0.0.3",
+        "--join",
     ),
     "service rotate-secret": ("--yes", "--to-file /root/root-secret"),
     "signing-key rotate": ("--dry-run", "--to-file new-key.pem --yes"),

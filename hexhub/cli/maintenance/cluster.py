@@ -10,8 +10,10 @@ from typing import Any
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.common.local_node import warn
 from hexhub.cli.diagnostics.checks_cluster import problem_findings
 from hexhub.cli.diagnostics.checks_identity import identity_findings
+from hexhub.cli.diagnostics.checks_member_list import check_member_list
 from hexhub.cli.diagnostics.checks_settings import warn_about_loosened
 from hexhub.cli.diagnostics.checks_upgrade import check_schema
 from hexhub.cli.diagnostics.cluster_state import inactivity, read_any_state, read_state
@@ -117,6 +119,8 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
             rows, ("MEMBER", "ROLE", "REACHABLE", "APPLIED", "LAG", "MISSING OBJECTS", "VERSION")
         ),
     )
+    for each in check_member_list(options, value) if wait else ():
+        warn(f"{each.message}: {each.fix}")
     if not value["quorum"] or inactive:
         raise click.exceptions.Exit(ExitCode.UNAVAILABLE)
     if print_lost(value):

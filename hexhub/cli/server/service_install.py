@@ -9,6 +9,7 @@ import secrets
 import shutil
 import subprocess
 import sys
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -16,12 +17,13 @@ import click
 
 from hexhub.cli.common import node_files
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.local_node import load_launch
+from hexhub.cli.common.local_node import load_launch, warn
 from hexhub.cli.diagnostics.checks_local import check_extras
 from hexhub.cli.diagnostics.health import PATHS, wait_for_health
 from hexhub.cli.framework.groups import CommandGroup
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.server import service as generated
+from hexhub.cli.server.service_cluster import changes, existing_data, plan
 from hexhub.config import Config, check_listening, example, load, service_paths, systemd
 from hexhub.config.loading import settings_files_of
 
@@ -48,6 +50,12 @@ def service() -> None:
     type=click.Choice(["open", "token", "loopback"]),
     help="Access to /metrics, as in HEXHUB_METRICS.",
 )
+@click.option(
+    "--cluster",
+    metavar="NAME@HOST,...",
+    help="Configure this machine as a member of a cluster with these voters, including itself.",
+)
+@click.option("--join", is_flag=True, help="Join the cluster whose /etc/hexhub was copied here.")
 @click.option("--no-start", is_flag=True, help="Do not start the service, as before a restore.")
 @as_json
 @click.pass_obj
@@ -57,30 +65,49 @@ def install(
     behind_proxy: str | None,
     backup_dir: str | None,
     metrics: str | None,
+    cluster: str | None,
+    join: bool,
     no_start: bool,
     as_json: bool,
 ) -> None:
     """Install and start the systemd service.
 
     Creates the service user, /etc/hexhub/hexhub.toml, the directories, the unit and a link in
-    /usr/local/bin. Existing settings are not changed. Run it again after you change STORAGE_PATH or
-    HEXHUB_BACKUP_DIR: it regenerates the unit and restarts the service. Requires root.
+    /usr/local/bin. Run it again after you change STORAGE_PATH or HEXHUB_BACKUP_DIR: it regenerates
+    the unit and restarts the service. Requires root.
+
+    Only --cluster and --join change existing settings: they write this machine's name and address,
+    and the member list, to /etc/hexhub/hexhub.env. They wait until the node is a ready member.
     """
     require_root(options, "installing the service")
     given = {"url": url, "behind_proxy": behind_proxy, "backup_dir": backup_dir, "metrics": metrics}
     settings = {name: text for name, text in given.items() if text}
     program = generated.find_program()
-    _check_settings(settings)
+    found, member = systemd.read_service(), None
+    if found.problem:
+        raise Failed(found.problem)
+    if cluster is not None or join:
+        requested = load({}, checkout=Path.cwd(), flags=settings, launch=found.launch, check=False)
+        member = plan.build(found.launch, requested, cluster, joins=join, starts=not no_start)
+    _check_settings(found, settings, member.settings if member else {})
     try:
+        _render_unit(program, [])  # refuse a customized unit before any change
         account = _create_user()
         _check_program(account, program)
+        if member:
+            changes.write_settings(account, member)
         if not settings_files_of(systemd.read_service().launch):
             _write_settings(account, settings)
         config = load_launch(systemd.read_service().launch)
         writable = sorted(generated.writable_directories(config))
         for folder in (service_paths.DATA, *map(Path, writable)):
             account.create_directory(folder)
-        _write_unit(program, writable)
+        if member and member.data.kind == "waiting":
+            run_program("systemctl", "stop", "hexhub")
+            if moved := existing_data.set_aside_if_outdated(config):
+                warn(f"moved this node's empty tables, which had another root secret, to {moved}")
+        service_paths.UNIT.write_text(_render_unit(program, writable), "utf-8")
+        service_paths.UNIT.chmod(0o644)
         if not os.path.lexists(LINK):
             LINK.symlink_to(program)
     except OSError as error:
@@ -93,12 +120,30 @@ def install(
     run_program("systemctl", "enable", "hexhub")
     if not no_start:
         run_program("systemctl", "restart", "hexhub")
-        # `installed` describes the previous process, which may have listened on another port.
-        _wait_until_started(replace(installed))
-    files = [str(file) for file in config.files]
-    value = {"unit": str(service_paths.UNIT), "files": files, "started": not no_start}
-    text = f"Installed {value['unit']}." + ("" if no_start else " The service is running.")
-    show(value, as_json, f"{text}\nStore a copy of these files elsewhere: {', '.join(files)}")
+        if member:
+            changes.wait_until_member(installed, member, START_TIMEOUT_S)
+        else:  # `installed` describes the previous process, which may have had another port
+            _wait_until_started(replace(installed))
+    _report(config, member, started=not no_start, as_json=as_json)
+
+
+def _report(config: Config, member: plan.Plan | None, *, started: bool, as_json: bool) -> None:
+    files = [
+        str(file) for file in (*config.files, service_paths.environment_file()) if file.exists()
+    ]
+    value = {"unit": str(service_paths.UNIT), "files": files, "started": started}
+    lines = [f"Installed {value['unit']}." + (" The service is running." if started else "")]
+    if member:
+        variables = {f"HEXHUB_{name.upper()}": text for name, text in member.settings.items()}
+        value["settings"] = variables
+        lines += [f"  {name}={text}" for name, text in variables.items()]
+    if member and member.data.kind == "single":
+        lines.append(
+            f"Copy {service_paths.SETTINGS} to each other machine, and run "
+            "`hexhub service install --join` there."
+        )
+    lines.append(f"Store a copy of these files elsewhere: {', '.join(files)}")
+    show(value, as_json, "\n".join(lines))
 
 
 def require_root(options: Options, action: str) -> None:
@@ -112,12 +157,11 @@ def require_root(options: Options, action: str) -> None:
         )
 
 
-def _check_settings(settings: dict[str, str]) -> None:
+def _check_settings(
+    found: systemd.Service, settings: dict[str, str], member: Mapping[str, str]
+) -> None:
     """Validate the options before anything is written. Raises Failed or CannotStart."""
-    found = systemd.read_service()
-    if found.problem:
-        raise Failed(found.problem)
-    wanted = load({}, checkout=Path.cwd(), flags=settings, launch=found.launch)
+    wanted = load({}, checkout=Path.cwd(), flags={**member, **settings}, launch=found.launch)
     if isinstance(wanted.backup_dir, Path) and "backup_dir" in settings:
         settings["backup_dir"] = str(wanted.backup_dir)
     check_listening(wanted)
@@ -179,8 +223,8 @@ def _write_settings(account: node_files.Account, settings: dict[str, str]) -> No
     account.create_settings_file(service_paths.settings_file(), example(values))
 
 
-def _write_unit(program: str, writable: list[str]) -> None:
-    """Write the unit. Raises Failed instead of discarding an operator's changes to it."""
+def _render_unit(program: str, writable: list[str]) -> str:
+    """Return the new unit. Raises Failed instead of discarding an operator's changes to it."""
     unit = service_paths.UNIT
     existing = unit.read_text("utf-8") if unit.exists() else ""
     # An earlier directory may still be in use, such as the source of a storage migration.
@@ -193,8 +237,7 @@ def _write_unit(program: str, writable: list[str]) -> None:
             "`systemctl edit hexhub`, delete the unit, and repeat this command",
             ExitCode.INVALID,
         )
-    unit.write_text(text, "utf-8")
-    unit.chmod(0o644)
+    return text
 
 
 def _custom_lines(existing: str, new: str) -> set[str]:

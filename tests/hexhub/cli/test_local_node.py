@@ -71,6 +71,11 @@ def test_stopped_service_supplies_its_settings(machine):
     assert f"file {machine.etc}/hexhub.env" in machine.run("config", "show").out
 
 
+def test_a_service_that_does_not_respond_is_left_to_systemctl(machine):
+    machine.write("hexhub.service", f"Environment=DATA_DIR={machine.data}\n")
+    assert "systemctl status hexhub" in machine.run("user", "list").err
+
+
 def test_unit_drop_ins_and_options_apply_in_the_order_of_systemd(machine):
     machine.write("other.env", "HEXHUB_TITLE=file\n")
     machine.write(

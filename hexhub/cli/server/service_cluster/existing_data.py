@@ -1,0 +1,92 @@
+"""Classifies the service's data directory, whether or not the service is running."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+from cluster import ClusterError, markers, members_on_disk
+from cluster.files import rename_durably
+from cluster.offline import view_unchanged
+from hexhub import empty_node
+from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.diagnostics.cluster_state import read_state
+from hexhub.cli.framework.node import Failed, Options
+from hexhub.config import Config
+from hexhub.derived.node_state import EVIDENCE
+from hexhub.domain.core import encryption, settings
+from hexhub.local.ownership import restore_ownership
+from hexhub.schema import schema
+
+
+@dataclass(frozen=True)
+class ExistingData:
+    """`waiting` is an empty node that has yet to join, and `blank` a hub without an account."""
+
+    kind: Literal["none", "waiting", "blank", "single", "member", "former"]
+    name: str = ""
+
+
+def classify(node: Options) -> ExistingData:
+    """Raises Failed if the data cannot be read."""
+    directory = node.local.data_dir / "cluster"
+    if not directory.exists():
+        return ExistingData("none")
+    if markers.read(directory, markers.FORMER_MEMBER) is not None:
+        return ExistingData("former")
+    with _reading(directory):
+        name, has_peers, is_blank = _query(node) if node.local.running else _read(directory)
+    if has_peers:
+        return ExistingData("member", name)
+    if not is_blank:
+        return ExistingData("single", name)
+    return ExistingData("waiting" if markers.read(directory, EVIDENCE) else "blank", name)
+
+
+def _query(node: Options) -> tuple[str, bool, bool]:
+    state = read_state(node)
+    has_peers = any(each["name"] != state["node"] for each in state["members"])
+    return state["node"], has_peers, not (has_peers or node.request("GET", "/users"))
+
+
+def _read(directory: Path) -> tuple[str, bool, bool]:
+    try:
+        members = members_on_disk(directory)
+        name = markers.read(directory, markers.NAME) or members[0]  # a restore writes no marker
+        with view_unchanged(directory, schema) as view:
+            return name, members != (name,), empty_node.is_blank(view)
+    finally:
+        restore_ownership(directory)  # of a new lock file
+
+
+@contextmanager
+def _reading(directory: Path) -> Iterator[None]:
+    try:
+        yield
+    except (ClusterError, OSError, Failed) as error:
+        raise Failed(
+            f"cannot check the data in {directory} ({error}): run `systemctl stop hexhub`, and "
+            f"repeat this command. To replace damaged data, first move {directory.parent} aside",
+            ExitCode.UNAVAILABLE,
+        ) from None
+
+
+def set_aside_if_outdated(config: Config) -> Path | None:
+    """Move the empty tables of a stopped, waiting node that had another root secret.
+
+    The node could not start with them. Returns their new location.
+    """
+    directory, secret = config.data_dir / "cluster", config.secret_key_base
+    with _reading(directory), view_unchanged(directory, schema) as view:
+        is_unused, key = empty_node.is_unused(view), settings.get(view, settings.HASHING_KEY)
+    if not (is_unused and secret and key):
+        return None
+    if encryption.decrypt(secret.reveal().encode(), settings.HASHING_KEY, key) is not None:
+        return None
+    target = Path(tempfile.mkdtemp(prefix="unjoined-", dir=config.data_dir))
+    rename_durably(directory, target)
+    return target
