@@ -9,6 +9,7 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import signal
 import ssl
 import subprocess
@@ -34,6 +35,10 @@ PROBE_S = 5.0
 JOIN_S = 300.0
 """Long, because a joining node first copies the cluster's data."""
 SHOWN_LINES = 40
+NEEDS_OPERATOR = re.compile(
+    r"\d+ (more|fresh) node|a (cluster to|single cluster|response from)|the leader's data"
+)
+"""A node that waits for one of these has no banner until another node is started or stopped."""
 
 
 def main(arguments: list[str]) -> int:
@@ -84,6 +89,7 @@ def start(config: Config) -> int:
     for node in nodes(HOME):
         if Path(node.data_dir) == config.data_dir:
             return _report_already_running(node, config)
+    is_new = not (config.data_dir / "cluster").exists()
     make_data_dir(config)
     log = _log(config)
     with log.open("ab") as output:
@@ -100,8 +106,10 @@ def start(config: Config) -> int:
     _pid_file(config.data_dir).write_text(f"{process.pid}\n")
     try:
         running = _wait_until_live(process)
-        if running is not None and not config.clustering_enabled:
+        if running is not None:
             _wait_for_banner(process, running, log, before)
+            if config.clustering_enabled and is_new and (config.data_dir / "first-run").exists():
+                _wait_for_formation(running, config.cluster_expect)
     except KeyboardInterrupt:
         process.terminate()
         return 130
@@ -141,6 +149,19 @@ def _wait_for_banner(
     while process.poll() is None and time.monotonic() < deadline:
         if any(line.startswith("HexHub ") for line in _read_log_from(log, offset)):
             _http_status(running, "/health/live")  # it responds after printing the last line
+            return
+        if NEEDS_OPERATOR.match(_cluster(running).get("waits_for", "")):
+            return
+        time.sleep(POLL_S)
+
+
+def _wait_for_formation(running: RunningNode, expected: int) -> None:
+    """The nodes of a new cluster join one at a time, and the next command may need all of them."""
+    deadline = time.monotonic() + BANNER_S
+    while time.monotonic() < deadline:
+        names = {running.name, *_members(running)}
+        local = (node for node in nodes(HOME) if node.name in names)
+        if len(names) >= expected and all(_health(node) == "healthy" for node in local):
             return
         time.sleep(POLL_S)
 
@@ -251,7 +272,7 @@ def status(*, as_json: bool) -> int:
     """Show every node of this checkout with its health."""
     found = [(node, _health(node), _cluster(node)) for node in nodes(HOME)]
     found += [
-        (node, "stopped", {}) for node in _killed_members([cluster for _, _, cluster in found])
+        (node, "stopped", {}) for node in _stopped_members([cluster for _, _, cluster in found])
     ]
     found.sort(key=lambda row: row[0].name)
     if as_json:
@@ -261,9 +282,9 @@ def status(*, as_json: bool) -> int:
         print("no node runs from this checkout")
     else:
         for node, health, cluster in found:
+            process = f"{node.url}  pid {node.pid}  " if node.pid else ""
             print(
-                f"{node.name:<16} {health:<14} {_format_role(cluster):<24} {node.url}  "
-                f"pid {node.pid}  {node.data_dir}"
+                f"{node.name:<16} {health:<14} {_format_role(cluster):<24} {process}{node.data_dir}"
             )
             if cluster.get("waits_for"):
                 print(f"{'':<16} waits for {cluster['waits_for']}")
@@ -274,17 +295,19 @@ def status(*, as_json: bool) -> int:
     return 0 if all(health == "healthy" for _, health, _ in found) else 1
 
 
-def _killed_members(clusters: list[dict[str, Any]]) -> list[RunningNode]:
-    """Killed nodes of this checkout that a running cluster still lists as members."""
+def _stopped_members(clusters: list[dict[str, Any]]) -> list[RunningNode]:
+    """Stopped or killed nodes of this checkout that a running cluster still lists as members."""
     named = {
         member["name"]
         for cluster in clusters
         for member in cluster.get("members", [])
         if not member["reachable"]
     }
-    return [
-        node for node in list_crashed(HOME) if node.name in named and Path(node.data_dir).is_dir()
-    ]
+    # A node that stops cleanly withdraws its registration.
+    unregistered = named - {node.name for node in nodes(HOME)}
+    found = {name: RunningNode(name, 0, "", 0, "", str(HOME / name)) for name in unregistered}
+    found |= {node.name: node for node in list_crashed(HOME) if node.name in named}
+    return [node for node in found.values() if Path(node.data_dir).is_dir()]
 
 
 def _format_role(cluster: dict[str, Any]) -> str:

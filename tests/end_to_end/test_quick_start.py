@@ -27,7 +27,7 @@ from tests.support.source_registry import PEM, Registry
 from tests.support.wheel import build_wheel
 
 README = (ROOT / "README.md").read_text()
-START, MIRROR, PRIVATE, *_ = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
+START, MIRROR, PRIVATE, CLUSTER = re.findall(r"^```sh\n(.*?)^```", README, re.M | re.S)
 INSTALL = (ROOT / "docs/operations/install.md").read_text()
 SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done"
 
@@ -66,6 +66,29 @@ def test_from_a_checkout(tmp_path: Path, shell: str) -> None:
         assert not (tmp_path / "home/.hex/hex.config").exists()
     finally:
         machine.run("./scripts/cluster.sh stop")
+
+
+def test_against_the_cluster(tmp_path: Path) -> None:
+    machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
+    stop_one, stop_all = re.findall("[^`]*cluster.sh stop[^`]*", README.partition(CLUSTER)[2])
+    try:
+        started = machine.run(CLUSTER)
+        assert started.count("healthy") == 3
+        (link,) = re.findall(r"http\S+/first-run\?token=\S+", started)
+        assert "password" in machine.run(f"curl -fsS -H 'Accept: text/html' '{link}'")
+        assert '{:hex, :my_package, "0.1.0"' in machine.run(PRIVATE + "cat mix.lock")
+        refused = machine.try_run(".venv/bin/hexhub cluster drain")
+        assert (refused.code, "several nodes are running" in refused.stderr) == (2, True)
+
+        machine.run(stop_one)
+        status = machine.try_run("./scripts/cluster.sh status")
+        assert (status.code, bool(re.search("hex_hub3 +stopped", status.stdout))) == (1, True)
+        machine.run(".venv/bin/hexhub org create other --admin mara")
+
+        machine.run("PORT=4003 NODE_NAME=unrelated ./scripts/cluster.sh start --detach")
+        assert machine.try_run(".venv/bin/hexhub org list").code == 2
+    finally:
+        machine.run(stop_all)
 
 
 def test_the_mirror_serves_a_package_after_the_upstream_stops(tmp_path: Path) -> None:

@@ -21,6 +21,7 @@ from hexhub.cli.common.local_node import LocalNode, Shell, any_node_exists, sele
 from hexhub.cli.common.transfers import Upload
 from hexhub.cli.common.transport import TIMEOUT_S, Request, Response, SocketTransport, Transport
 from hexhub.cli.common.urls import normalize_url
+from hexhub.cli.framework.hub_wide import any_member
 from hexhub.cli.remote import credentials
 from hexhub.config import Config
 from hexhub.formats.text.control_characters import for_terminal
@@ -48,6 +49,8 @@ class Options:
     """Whether the command needs a running node."""
     default_hub: str = ""
     """The hub of `login --default`, if this command uses it."""
+    is_hub_wide: bool = False
+    """Whether the command has the same effect on every member."""
 
     def select_default_hub(self) -> None:
         """Select the hub of `login --default`, unless another target may be intended.
@@ -143,7 +146,8 @@ class Options:
     @cached_property
     def local(self) -> LocalNode:
         """The node on this machine that the command addresses."""
-        return select_node(self.shell, connects=self.connects)
+        node = select_node(self.shell, connects=self.connects)
+        return any_member(node) if self.is_hub_wide else node
 
     @cached_property
     def config(self) -> Config:

@@ -12,6 +12,7 @@ from typing import Any
 import click
 
 from hexhub.cli.common.exit_codes import ExitCode
+from hexhub.cli.framework.hub_wide import HUB_WIDE
 from hexhub.cli.framework.node import Failed, Options
 
 _DATA = "needs the node's data directory"
@@ -89,6 +90,7 @@ class _CheckedCallback:
         options = click.get_current_context().find_object(Options)
         if options is not None:
             options.connects = self.path not in WITHOUT_SOCKET
+            options.is_hub_wide = self.path in HUB_WIDE
             if uses_operator_routes(self.path) and self.path not in THIS_MACHINE:
                 options.select_default_hub()
             if options.is_remote:

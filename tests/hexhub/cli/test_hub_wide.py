@@ -1,0 +1,47 @@
+"""A command about the whole hub selects a member only if all running nodes form one cluster."""
+
+import pytest
+
+from hexhub.cli import hexhub
+from hexhub.cli.framework.hub_wide import HUB_WIDE
+from hexhub.cli.framework.targets import uses_operator_routes
+from hexhub.local import control_socket
+from tests.hexhub.cli.test_local_node import machine as machine
+
+MEMBER = {"cluster": "one", "state": "active", "quorum": True, "replica": False}
+
+
+def test_every_listed_command_exists_and_uses_operator_routes():
+    for path in HUB_WIDE:
+        command = hexhub
+        for word in path.split():
+            command = command.commands[word]
+        assert uses_operator_routes(path), path
+
+
+@pytest.mark.parametrize(
+    ("command", "first", "target"),
+    [
+        ("notice clear", {}, "a"),
+        ("notice clear", {"state": "unjoined"}, "b"),
+        ("notice clear", {"quorum": False}, "b"),
+        ("notice clear", {"replica": True}, "b"),
+        ("notice clear", {"cluster": "two"}, None),
+        ("notice clear", {"node": "b"}, None),
+        ("notice clear", None, None),
+        ("cluster drain", {}, None),
+        ("config reload", {}, None),
+        ("storage stats", {}, None),
+    ],
+)
+def test_selection(machine, monkeypatch, command, first, target):
+    def request(folder, *_, **__):
+        if (own := first if folder.name == "a" else {}) is None:
+            raise TimeoutError
+        return 200, MEMBER | {"node": folder.name} | own
+
+    monkeypatch.setattr(control_socket, "request", request)
+    for name in "ab":
+        machine.register(machine.home, machine.home / name)
+    expected = f"target: {target} (" if target else "several nodes are running"
+    assert expected in machine.run(*command.split()).err
