@@ -1,0 +1,1 @@
+"""The operations pages on machines with real systemd."""
