@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
@@ -31,6 +31,8 @@ MEMBER = "member-"
 class DirectorySchedule(Schedule):
     folder: Path
     tables_only: bool
+    check_volume: Callable[[], None] | None = None
+    """Raises OSError if the directory's volume is not mounted."""
     _cleaning: asyncio.Lock = field(default_factory=asyncio.Lock)
     _is_clean: bool = False
 
@@ -44,6 +46,15 @@ class DirectorySchedule(Schedule):
     async def has_only_empty_hubs(self) -> bool:
         headers = await BackupFolder(self.folder).read_headers()
         return all(header and header.empty for header in headers.values())
+
+    async def probe_destination(self) -> None:
+        await self._require_mounted()
+        await super().probe_destination()
+
+    async def _require_mounted(self) -> None:
+        """A takeover omits this check, because it must succeed without the volume."""
+        if self.check_volume is not None:
+            await run_in_thread(self.check_volume)
 
     def _open_briefly(self) -> AbstractAsyncContextManager[BackupFolder]:
         return nullcontext(BackupFolder(self.folder))
@@ -106,6 +117,7 @@ class DirectorySchedule(Schedule):
         return (all_empty or superseded) if has_releases else (all_empty and superseded)
 
     async def _is_due(self, source: write.Source) -> bool:
+        await self._require_mounted()
         # Another hub's backups do not count.
         guard = self.ownership(source)
         guard.require_usable(await self.read_ownership(source))
@@ -127,6 +139,7 @@ class DirectorySchedule(Schedule):
         If objects cannot be read, the file is retained and IncompleteBackup is raised.
         """
         folder, guard = BackupFolder(self.folder), self.ownership(source)
+        await self._require_mounted()
         await source.require_attached()
         await self._check_ownership(folder, source)
         await guard.begin_backup(folder)

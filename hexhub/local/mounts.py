@@ -37,12 +37,12 @@ def _mount(folder: Path, mounts: Path) -> tuple[Path | None, str]:
     for line in lines:
         # See proc(5) for the fields. A later mount shadows an earlier one at the same path.
         before, _, after = line.partition(" - ")
-        point = _unescaped(before.split()[4])
+        point = unescaped(before.split()[4])
         if point in parents and len(point) >= depth:
             found, depth = (Path(point), after.split()[0]), len(point)
     return found
 
 
-def _unescaped(text: str) -> str:
-    """Decode the octal escapes that mountinfo uses for whitespace and backslashes."""
+def unescaped(text: str) -> str:
+    """Decode the octal escapes that mountinfo and fstab use for whitespace and backslashes."""
     return re.sub(r"\\([0-7]{3})", lambda digits: chr(int(digits[1], 8)), text)

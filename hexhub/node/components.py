@@ -24,6 +24,7 @@ from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
+from hexhub.local.backup_volume import BackupVolume
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider, ProviderSettings
 from hexhub.outbound.http_client import Client
@@ -318,6 +319,7 @@ def backup_schedule(config: Config, clock: Clock) -> Schedule | None:
         )
     return DirectorySchedule(
         folder=config.backup_dir,
+        check_volume=BackupVolume(config.backup_dir, config.data_dir).require_mounted,
         every=config.backup_every,
         keep=config.backup_keep,
         passphrase=passphrase,
