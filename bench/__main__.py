@@ -27,7 +27,8 @@ HUB = "HUB"
 """Placeholder for the directory of the test hub, which is as large as hex.pm."""
 HUB_SIZE = ("--packages", "20000", "--releases", "250000")
 SECTIONS: tuple[tuple[str, int, str], ...] = (
-    ("Dependency installation", 600, "deps_get --rounds 3 --delays-ms 50 150"),
+    ("Dependency installation", 600, "deps_get"),
+    ("Repeated requests", 600, "repeated_requests"),
     ("Cached installs", 600, "cached_installs"),
     ("Mirror waiting time", 900, "installs"),
     ("Freshness headers", 600, "freshness"),

@@ -120,7 +120,7 @@ def measure_states(comparison: Comparison) -> None:
 
 def main() -> None:
     key, names = signing_key.generate(), [name for each in PROJECTS for name in each]
-    files = mock_upstream.build(names, names[::10], key, {})
+    files = mock_upstream.build(names, names[::10], key)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))

@@ -164,7 +164,7 @@ def main() -> None:
     )
     key = signing_key.generate()
     names = [name for projects in (warm_up, *rounds) for project in projects for name in project]
-    files = mock_upstream.build(names, (), key, {})
+    files = mock_upstream.build(names, (), key)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))

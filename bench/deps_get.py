@@ -1,118 +1,180 @@
-"""Benchmark a real `mix deps.get` with and without the mirror.
+"""Benchmark the real `mix deps.get` and `rebar3 get-deps`: no mirror, nginx, one node and three.
 
-    python -m bench.deps_get [--delays-ms 20 50 150] [--rounds 5]
+    python -m bench.deps_get [--delays-ms 30 100] [--rounds 1]
 
-The project has 100 dependencies of 20 KB, in five levels; ten have an advisory. Every run starts
-with an empty `deps` and Hex cache, as in CI. The node has cached the packages, and has been idle for
-130 s before the first run. The upstream is a mock that delays every response. It has no TLS
-handshake and no bandwidth limit, which favors the runs without a mirror. The same upstream without
-a delay shows the time that Mix itself needs.
+Every run installs a `sample_project` with an empty client cache, as in CI. The upstream is a signed
+mock that delays each response by one round trip, and the first on a connection by two more, for TCP
+and TLS. It has no bandwidth limit. Hubs serve `/repo` with the rule `advisory high`, and three nodes
+run behind the generated HAProxy file. nginx caches for an hour, and verifies nothing. "Cached" is
+each file's second request, at least 130 s after its first.
 
-Uses the `mix` on PATH, and takes about six minutes.
+Needs nginx and haproxy. Prefers the current clients that `scripts/test.sh --gate` installs, in
+PROGRAMS_DIR or .venv/programs, to those on PATH. A round takes about five minutes.
 """
 
 from __future__ import annotations
 
 import argparse
+import asyncio
 import itertools
-import re
+import os
+import random
 import shutil
-import statistics
+import subprocess
 import sys
 import tempfile
 import time
 from collections import defaultdict
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 
-from bench import mock_upstream, nodes, tables
-from bench.installs import PAUSE_S
+from bench import mock_upstream, nginx, repeated_requests, tables
+from bench.installs import PAUSE_S, Deployment
+from bench.mock_upstream import MockUpstream
+from bench.sample_project import Project, upstream_files
 from hexhub.formats.crypto import signing_key
-from tests.end_to_end.mix import Mix, missing_mix, write_project
+from tests.end_to_end.mix import mix_home
 
-LEVELS = [[f"level{level}_dep{number}" for number in range(20)] for level in range(5)]
-NAMES = [name for level in LEVELS for name in level]
-DEPENDENCIES = {
-    name: (below[number], below[number - 1])
-    for above, below in itertools.pairwise(LEVELS)
-    for number, name in enumerate(above)
-}
+COMMANDS = {"mix": "deps.get", "rebar3": "get-deps"}
+INSTALLED = {"mix": "deps/{0}/mix.exs", "rebar3": "_build/default/lib/{0}/src/{0}.app.src"}
+REPLICATION_S = 0.3
+"""A hub's background writes must not delay the next run."""
 
 
-class Project:
-    """A Mix project that requires the first level."""
+@dataclass(frozen=True)
+class Server:
+    label: str
+    url: str
+    public_key: str
+    upstream: MockUpstream
 
-    def __init__(self, folder: Path, public_key: Path) -> None:
-        self._home = folder / "home"
-        self._path = write_project(folder, "bench", "1.0.0", mock_upstream.mix_deps(LEVELS[0]))
-        self._public_key = public_key
 
-    def hex_version(self) -> str:
-        """The version of Hex that `mix` runs."""
-        found = re.search(r"Hex:\s+(\S+)", Mix(self._home).run(self._path, "hex.info"))
-        return found[1] if found else "unknown"
+def select_clients() -> None:
+    """Put the current clients first on PATH. Exit if a program is missing."""
+    programs = Path(os.environ.get("PROGRAMS_DIR") or Path(sys.prefix, "programs")).absolute()
+    folders = (programs / "mix-current/bin", programs / "rebar3-current/bin", os.environ["PATH"])
+    os.environ["PATH"] = os.pathsep.join(map(str, folders))
+    if (programs / "mix-current").exists():
+        os.environ["MIX_HOME"] = str(programs / "mix-current")
+    if missing := [each for each in (*COMMANDS, "nginx", "haproxy") if not shutil.which(each)]:
+        sys.exit(f"not installed: {', '.join(missing)}")
 
-    def deps_get(self, url: str, *, locked: bool) -> float:
-        """Fetch every dependency from `url`, and return the seconds taken."""
-        for each in (self._path / "deps", self._home):
-            shutil.rmtree(each, ignore_errors=True)
-        if not locked:
-            (self._path / "mix.lock").unlink(missing_ok=True)
-        mix, key = Mix(self._home, {"ERL_FLAGS": ""}), str(self._public_key)
-        mix.run(self._path, "hex.repo", "set", "hexpm", "--url", url, "--public-key", key)
+
+def install(project: Project, server: Server) -> float:
+    """Run the client, verify the installed versions, and return its seconds."""
+    client, sources = project.client, project.sources()
+    url, key = f'<<"{server.url}">>', f'<<"{server.public_key}">>'
+    environment = {
+        "PATH": os.environ["PATH"],
+        "MIX_HOME": mix_home(),
+        "LANG": "C.UTF-8",
+        "HEX_API_URL": f"{server.upstream.url}/api",
+        "HEX_BUILDS_URL": server.upstream.url,
+        "ERL_FLAGS": "+sbwt none +sbwtdcpu none +sbwtdio none",  # spinning would delay the servers
+    }
+    if client == "mix":
+        repository = f'#{{<<"hexpm">> => #{{url => {url}, public_key => {key}}}}}'
+        sources["home/.hex/hex.config"] = f"{{'$repos',{repository}}}.\n"
+    else:
+        repository = f'#{{name => <<"hexpm">>, repo_url => {url}, repo_public_key => {key}}}'
+        sources["rebar.config"] += f"{{hex, [{{repos, replace, [{repository}]}}]}}.\n"
+        environment["HEX_CDN"] = server.url
+    with tempfile.TemporaryDirectory(prefix="hexhub-bench-") as folder:
+        for path, text in sources.items():
+            Path(folder, path).parent.mkdir(parents=True, exist_ok=True)
+            Path(folder, path).write_text(text)
         began = time.monotonic()
-        mix.run(self._path, "deps.get")
+        done = subprocess.run(
+            [client, COMMANDS[client]],
+            cwd=folder,
+            env=environment | {"HOME": f"{folder}/home"},
+            input="",
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         seconds = time.monotonic() - began
-        if sorted(each.name for each in (self._path / "deps").iterdir()) != sorted(NAMES):
-            sys.exit(f"mix did not fetch every dependency from {url}")
-        return seconds
+        if done.returncode or not all(
+            f'"{pin.version}"' in Path(folder, INSTALLED[client].format(name)).read_text()
+            for name, pin in project.pins.items()
+        ):
+            sys.exit(f"{client} failed with {server.label}:\n{done.stdout}{done.stderr}")
+    return seconds
+
+
+def start_servers(stack: ExitStack, files: Mapping[str, bytes], public_key: str) -> list[Server]:
+    """Start the upstream, which is the first server, and its mirrors."""
+    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
+    upstream = stack.enter_context(mock_upstream.serving(files, 0, handshakes=True))
+    location = """location / { proxy_pass http://origin; proxy_http_version 1.1;
+      proxy_set_header Connection ""; proxy_cache files; proxy_cache_valid 1h; }"""
+    http = f"""upstream origin {{ server {upstream.url.removeprefix("http://")}; keepalive 128; }}
+      proxy_cache_path {folder}/cache keys_zone=files:8m inactive=1d use_temp_path=off;"""
+    proxy = stack.enter_context(nginx.serving(folder / "nginx", location, http))
+    servers = [
+        Server("no mirror", upstream.url, public_key, upstream),
+        Server("nginx", proxy.url, public_key, upstream),
+    ]
+    (folder / "upstream.pem").write_text(public_key)
+    settings = {"UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem")}
+    for count, label in ((1, "one node"), (3, "three nodes")):
+        hub = Deployment(folder / str(count), count, upstream, files, settings)
+        key = repeated_requests.start(stack, hub).nodes[0].get("/repo/public_key").decode()
+        servers.append(Server(label, f"{hub.url}/repo", key, upstream))
+    return servers
+
+
+def measure(cases: Sequence[tuple[Project, int]], servers: Sequence[Server], pause_s: int) -> None:
+    """Install each project at its delay, first uncached and then cached, and print the table."""
+    direct, *mirrors = servers
+    states = {
+        state: {f"{state}: {each.label}": each for each in mirrors}
+        for state in ("cached", "uncached")
+    }
+    rows: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
+    due: dict[Project, float] = {}
+    for columns in (states["uncached"] | {direct.label: direct}, states["cached"]):
+        for project, delay_ms in cases:
+            time.sleep(max(0, due.get(project, 0) - time.monotonic()))
+            row = rows[
+                f"{project.client}, {'' if project.locked else 'no '}lock file, {delay_ms} ms"
+            ]
+            direct.upstream.delay_s.value = delay_ms / 1000
+            for column in random.sample(list(columns), len(columns)):
+                direct.upstream.disconnect()
+                row[column].append(install(project, columns[column]))
+                time.sleep(REPLICATION_S)
+            due[project] = time.monotonic() + pause_s
+    head = (direct.label, *states["cached"], *states["uncached"])
+    cells = ((label, *(f"{median(row[each]):.1f}" for each in head)) for label, row in rows.items())
+    tables.show(("seconds", *head), cells)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--delays-ms", type=int, nargs="+", default=[20, 50, 150])
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--delays-ms", type=int, nargs="+", default=[30, 100])
+    parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--pause-s", type=int, default=PAUSE_S)
     options = parser.parse_args()
-    if reason := missing_mix():
-        sys.exit(reason)
+    select_clients()
     key = signing_key.generate()
-    files = mock_upstream.build(NAMES, NAMES[::10], key, DEPENDENCIES)
-    with ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
-        public_key = folder / "upstream.pem"
-        public_key.write_bytes(signing_key.public_key_pem(key))
-        farthest_ms = max(options.delays_ms)
-        behind = stack.enter_context(mock_upstream.serving(files, farthest_ms / 1000))
-        direct = stack.enter_context(mock_upstream.serving(files, 0))
-        settings = {"UPSTREAM_URL": behind.url, "UPSTREAM_PUBLIC_KEY_FILE": str(public_key)}
-        node = stack.enter_context(nodes.node(folder / "hub", UPSTREAM_ENABLED="true", **settings))
-        node.wait_for("/health/ready")
-        project = Project(folder, public_key)
-        project.deps_get(node.url, locked=False)
-        time.sleep(options.pause_s)
-        project.deps_get(direct.url, locked=True)  # loads Mix into the page cache again
-        first = project.deps_get(node.url, locked=True)
-        sources = {f"HexHub, {farthest_ms} ms from the upstream": (node.url, 0)}
-        sources |= {f"no mirror, {each} ms away": (direct.url, each) for each in options.delays_ms}
-        sources["Mix itself: an upstream with no delay"] = (direct.url, 0)
-        seconds: dict[tuple[str, bool], list[float]] = defaultdict(list)
-        for _ in range(options.rounds):
-            for label, (url, delay_ms) in sources.items():
-                direct.delay_s.value = delay_ms / 1000
-                for locked in (True, False):
-                    seconds[label, locked].append(project.deps_get(url, locked=locked))
-        title = f"`mix deps.get`, Hex {project.hex_version()}: median seconds (range)"
-    rows = [
-        (label, _summary(seconds[label, True]), _summary(seconds[label, False]))
-        for label in sources
+    kinds = itertools.product(range(options.rounds), COMMANDS, (True, False), options.delays_ms)
+    cases = [
+        (Project(f"app{number}", client, key, locked=locked), delay_ms)
+        for number, (_, client, locked, delay_ms) in enumerate(kinds)
     ]
-    rows.insert(1, (f"HexHub, first run after {options.pause_s} s idle", f"{first:.2f}", ""))
-    tables.show((title, "with `mix.lock`", "without"), rows)
-
-
-def _summary(seconds: list[float]) -> str:
-    return f"{statistics.median(seconds):.2f} ({min(seconds):.2f} to {max(seconds):.2f})"
+    warm_ups = [Project(f"warm{client}", client, key, locked=True) for client in COMMANDS]
+    files = upstream_files([*warm_ups, *(project for project, _ in cases)], key)
+    with ExitStack() as stack:
+        servers = start_servers(stack, files, signing_key.public_key_pem(key).decode())
+        for project in warm_ups:  # loads the clients into the page cache
+            install(project, servers[0])
+        for server in servers:
+            asyncio.run(repeated_requests.download(server.url, warm_ups[-1]))
+        measure(cases, servers, options.pause_s)
 
 
 if __name__ == "__main__":

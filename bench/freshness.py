@@ -125,7 +125,7 @@ def main() -> None:
             sys.exit(f"{program} is not installed")
     groups = {connections: each[: options.rounds] for connections, each in BY_CONNECTIONS.items()}
     projects, key = [each for group in groups.values() for each in group], signing_key.generate()
-    files = mock_upstream.build([name for each in projects for name in each], (), key, {})
+    files = mock_upstream.build([name for each in projects for name in each], (), key)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))

@@ -308,9 +308,7 @@ def main() -> None:
     if shutil.which("haproxy") is None and options.nodes != [1]:
         sys.exit("haproxy is not installed; install it, or use --nodes 1")
     key = signing_key.generate()
-    files = mock_upstream.build(
-        [name for each in PROJECTS for name in each], WITH_ADVISORY, key, {}
-    )
+    files = mock_upstream.build([name for each in PROJECTS for name in each], WITH_ADVISORY, key)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         public_key = folder / "upstream.pem"

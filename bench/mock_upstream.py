@@ -7,6 +7,7 @@ import hashlib
 import multiprocessing
 import random
 import time
+import urllib.request
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -24,12 +25,12 @@ from tests.support import packages
 LISTED = 25_000
 VERSION = "1.0.0"
 """The newest version of each package, and the only one with a tarball."""
-REQUIREMENT = "~> 1.0"
 OLDER = tuple(f"0.{minor}.0" for minor in range(9))
 PUBLISHED = datetime(2024, 1, 1, tzinfo=UTC)
 TARBALL_SIZE = 20_000
 FRESHNESS = "x-hex-freshness"
 FRESHNESS_SIZE = 200
+DISCONNECT = "/disconnect"
 
 
 @dataclass(frozen=True)
@@ -40,27 +41,21 @@ class MockUpstream:
     delay_s: Synchronized[float]
     requests: Synchronized[int]
 
-
-def mix_deps(names: Sequence[str]) -> str:
-    """Return the `deps` of a `mix.exs` that requires these packages."""
-    return "[" + ", ".join(f'{{:{name}, "{REQUIREMENT}"}}' for name in names) + "]"
+    def disconnect(self) -> None:
+        """Close the idle connections, so that every client needs new handshakes."""
+        urllib.request.urlopen(self.url + DISCONNECT, timeout=60).close()
 
 
 def build(
-    names: Sequence[str],
-    with_advisory: Collection[str],
-    key: RSAPrivateKey,
-    dependencies: Mapping[str, Sequence[str]],
+    names: Sequence[str], with_advisory: Collection[str], key: RSAPrivateKey
 ) -> dict[str, bytes]:
     """Return the upstream's files by path. The lists also name packages that have no files."""
     rng, files = random.Random(1), {}
     advisory = wire.Advisory("GHSA-0000", "A flaw", "https://example.org", "https://example.org")
     for name in names:
-        required = dependencies.get(name, ())
-        content = packages.mix_project(name, VERSION, mix_deps(required))
+        content = packages.mix_project(name, VERSION)
         content["priv/data"] = rng.randbytes(TARBALL_SIZE)
-        requirements = dict.fromkeys(required, packages.Requirement(REQUIREMENT))
-        body = packages.tarball(name, VERSION, content, requirements=requirements)
+        body = packages.tarball(name, VERSION, content)
         files[f"/tarballs/{name}-{VERSION}.tar"] = body
         flagged = name in with_advisory
         releases = [
@@ -74,15 +69,20 @@ def build(
             for version in OLDER
         ]
         inner, outer = tarball.read_metadata(body).inner_checksum, hashlib.sha256(body).digest()
-        needs = tuple(wire.Dependency(each, REQUIREMENT) for each in required)
-        releases.append(wire.RegistryRelease(VERSION, inner, outer, needs, published_at=PUBLISHED))
+        releases.append(wire.RegistryRelease(VERSION, inner, outer, published_at=PUBLISHED))
         package = wire.RegistryPackage(name, "hexpm", tuple(releases), (advisory,) * flagged)
         files[f"/packages/{name}"] = wire.seal(wire.encode_package(package), key)
     entries = [
         wire.VersionsEntry(name, (*OLDER, VERSION), with_advisories=(0,) * (name in with_advisory))
         for name in names
     ]
-    for _ in range(LISTED - len(names)):
+    return files | build_lists(entries, key)
+
+
+def build_lists(listed: Sequence[wire.VersionsEntry], key: RSAPrivateKey) -> dict[str, bytes]:
+    """Return `/names` and `/versions` with these packages, and enough others for hex.pm's size."""
+    rng, files, entries = random.Random(1), {}, list(listed)
+    for _ in range(LISTED - len(listed)):
         versions = {f"{rng.randrange(2)}.{rng.randrange(9)}.{rng.randrange(5)}" for _ in range(11)}
         entries.append(wire.VersionsEntry(f"other_{rng.getrandbits(40):x}", (*sorted(versions),)))
     entries.sort(key=lambda entry: entry.name)
@@ -108,14 +108,19 @@ def is_issued_since(header: str, path: str, since: float) -> bool:
 
 @contextmanager
 def serving(
-    files: Mapping[str, bytes], delay_s: float, *, freshness: bool = False
+    files: Mapping[str, bytes], delay_s: float, *, freshness: bool = False, handshakes: bool = False
 ) -> Iterator[MockUpstream]:
-    """Serve the files on loopback, with ETags, and optionally with freshness headers."""
+    """Serve the files on loopback, with ETags, and optionally with freshness headers.
+
+    With `handshakes`, a connection's first response takes two more delays, as for TCP and TLS.
+    """
     fork, port = multiprocessing.get_context("fork"), nodes.free_port()
     upstream = MockUpstream(
         f"http://127.0.0.1:{port}", fork.Value("d", delay_s), fork.Value("i", 0)
     )
-    process = fork.Process(target=_serve, args=(files, upstream, port, freshness), daemon=True)
+    process = fork.Process(
+        target=_serve, args=(files, upstream, port, freshness, handshakes), daemon=True
+    )
     process.start()
     try:
         yield upstream
@@ -124,12 +129,23 @@ def serving(
         process.join()
 
 
-def _serve(files: Mapping[str, bytes], upstream: MockUpstream, port: int, freshness: bool) -> None:
+def _serve(
+    files: Mapping[str, bytes], upstream: MockUpstream, port: int, freshness: bool, handshakes: bool
+) -> None:
     tags = {path: f'"{hashlib.sha256(body).hexdigest()[:32]}"' for path, body in files.items()}
+    idle: set[asyncio.Transport | None] = set()
 
     async def respond(request: web.Request) -> web.Response:
+        if request.path == DISCONNECT:
+            for transport in filter(None, idle):
+                transport.close()
+            idle.clear()
+            return web.Response()
         upstream.requests.value += 1
-        await asyncio.sleep(upstream.delay_s.value)
+        round_trips = 3 if handshakes and request.transport not in idle else 1
+        idle.discard(request.transport)
+        await asyncio.sleep(round_trips * upstream.delay_s.value)
+        idle.add(request.transport)
         if request.path not in files:
             return web.Response(status=404)
         headers = {"ETag": tags[request.path]}

@@ -119,7 +119,7 @@ def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, r
 @releases.previous_and(releases.FIFTH, releases.SIXTH)
 def test_uncached_files_are_fetched_once_and_copied_to_every_member(tmp_path, upstream, release):
     names = [f"tree{number}" for number in range(60)]
-    upstream.files = mock_upstream.build(names, (), upstream.key, {})
+    upstream.files = mock_upstream.build(names, (), upstream.key)
     paths = [
         path
         for name in names
