@@ -30,6 +30,7 @@ from hexhub.http.response_cache.cache import Grant
 from hexhub.hub import Hub
 from hexhub.limits.failed_attempts import SIGN_IN
 from hexhub.schema import PUBLIC, Key, Membership, Session, Token, User
+from hexhub.schema.access_types import Domain
 
 GRANT_TTL_S = 60.0
 """How long a permission may be cached while the rows that grant it are unchanged."""
@@ -250,7 +251,7 @@ def key_actor(call: Call, secret: str) -> Actor:
     return actor
 
 
-def url_key_actor(call: Call, secret: str, kind: str, package: str) -> Actor:
+def url_key_actor(call: Call, secret: str, kind: Domain, package: str) -> Actor:
     """Authenticate a key embedded in the feed or badge URL of `repository/name`.
 
     Raises Unauthenticated for every other key.

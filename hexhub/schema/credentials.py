@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from cluster import Record
+from hexhub.schema.access_types import StoredDomain
 from hexhub.schema.base import Value, schema
 from hexhub.schema.jobs import Author
 
@@ -12,7 +13,7 @@ from hexhub.schema.jobs import Author
 class Permission(Value, kw_only=True):
     """A permission of an API key, optionally limited to one resource."""
 
-    domain: str
+    domain: StoredDomain
     resource: str | None = None
 
 

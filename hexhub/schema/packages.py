@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from cluster import Record
+from hexhub.schema.access_types import StoredLevel
 from hexhub.schema.base import Value, schema
 from hexhub.schema.credentials import Provenance
 
@@ -128,15 +129,12 @@ class Release(Record, kw_only=True):
     indexes={"user": ("username", "repository", "package")},
 )
 class Owner(Record, kw_only=True):
-    """An owner of a package. `username` may be an organization's name.
-
-    `level` is `full` or `maintainer`.
-    """
+    """An owner of a package. `username` may be an organization's name."""
 
     repository: str
     package: str
     username: str
-    level: str = "full"
+    level: StoredLevel = "full"
 
 
 @schema.table("removed", key=("repository", "package", "version"))

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from cluster import View
 from hexhub.domain.accounts import job_publishers
 from hexhub.domain.core import cluster_version
-from hexhub.domain.core.actors import ADMIN as ADMIN_PERMISSION, HUB_CONFIG
 from hexhub.schema import Key, Permission, Revocation, Revocations, Token
 
 KEYS = "keys"
@@ -114,7 +113,7 @@ def _remaining_permissions(
     if kind == ORGANIZATION:
         given = tuple(p for p in given if not _targets_organization(p, revocation.resource))
     elif kind == ADMIN:
-        given = tuple(p for p in given if p.domain not in (ADMIN_PERMISSION, HUB_CONFIG))
+        given = tuple(p for p in given if p.domain not in ("admin", "hub"))
     elif kind == PUBLISHERS and row.provenance is not None:
         given = job_publishers.remaining_permissions(view, row)
     return None if row.permissions and not given else given

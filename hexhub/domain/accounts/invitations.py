@@ -13,7 +13,6 @@ from hexhub.domain.accounts import (
     permissions,
     users,
 )
-from hexhub.domain.accounts.organization_keys import ADMINISTERS
 from hexhub.domain.core import audit, mail_queue, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
@@ -45,7 +44,7 @@ def is_valid(view: View, row: Invitation, now: datetime) -> bool:
         # Only revocation counts: a short-lived key may expire before the recipient responds.
         if key is None or key.revoked(key.updated_at):
             return False
-        return permissions.allows(Actor(key=key), ADMINISTERS, row.organization)
+        return permissions.allows(Actor(key=key), "organization", row.organization)
     return not row.invited_by.startswith("user:") or memberships.sender_may_invite(view, row)
 
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from cluster import View
 from hexhub.schema import Key, Permission, Publisher
+from hexhub.schema.access_types import Domain
 
 PROJECT = "project:"
 """The prefix of a publisher's package name when its jobs upload a project's lock file."""
-PUBLISH = "publish"
-"""A CI job's permission to publish one package and its docs. Users cannot request it."""
 
 
 def publishers_of(view: View, key: Key) -> list[Publisher]:
@@ -31,7 +30,7 @@ def publishers_of(view: View, key: Key) -> list[Publisher]:
 
 def main_permission(row: Publisher) -> Permission:
     """The permission to publish the publisher's package, or to upload its project's lock file."""
-    domain = "project" if row.package.startswith(PROJECT) else PUBLISH
+    domain: Domain = "project" if row.package.startswith(PROJECT) else "publish"
     resource = f"{row.repository}/{row.package.removeprefix(PROJECT)}"
     return Permission(domain=domain, resource=resource)
 

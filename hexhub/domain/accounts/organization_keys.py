@@ -23,8 +23,6 @@ from hexhub.domain.core.audit import Origin
 from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import AuditRecord, Key, Organization
 
-ADMINISTERS = "organization"
-"""The domain of the permission that lets a key of an organization administer it."""
 NO_ADMINISTRATOR = (
     "this key does not administer the organization; an administrator can grant that with "
     "`hexhub key grant NAME --org ORGANIZATION organization` or on the page of the organization"
@@ -55,7 +53,7 @@ def narrowed_keys(view: View, now: datetime) -> list[Key]:
 def grant_command(key: Key) -> str:
     """Return the command that lets a key administer its organization."""
     organization = key.owner.partition(":")[2]
-    return f"hexhub key grant {quote_argument(key.name)} --org {organization} {ADMINISTERS}"
+    return f"hexhub key grant {quote_argument(key.name)} --org {organization} organization"
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +126,7 @@ def record_history(tx: Transaction, past: dict[str, KeyHistory], now: datetime) 
         key = tx.get(Key, lookup)
         if key is None or key.made_by is not None:
             continue
-        permitted = any(given.domain == ADMINISTERS for given in key.permissions)
+        permitted = any(given.domain == "organization" for given in key.permissions)
         key = msgspec.structs.replace(
             key, made_by=known.made_by, narrowed=known.administered and not permitted
         )

@@ -5,17 +5,16 @@ The rules are a contract: docs/contributing/protocol/api.md#authorization.
 
 from __future__ import annotations
 
+from typing import TypeAlias
+
 from cluster import View
 from hexhub.domain.accounts import (
     continued_access,
-    job_publishers,
     organization_keys,
     organizations,
     scopes,
 )
 from hexhub.domain.accounts.continued_access import Loss
-from hexhub.domain.accounts.organization_keys import ADMINISTERS
-from hexhub.domain.core import actors
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
@@ -31,19 +30,10 @@ from hexhub.schema import (
     Publisher,
     Token,
 )
+from hexhub.schema.access_types import LEVELS, Domain, Level
 
-ASSISTANT = "mcp"
-"""The permission to read packages and docs through the MCP server only."""
-HUB_CONFIG = actors.HUB_CONFIG
-FETCH = actors.FETCH
-RELEASES = "releases"
-"""The permission to publish and retire releases, without any other API write."""
-DOMAINS = (
-    *("api", "package", "repository", "repositories", "docs"),
-    *(ADMINISTERS, "project", ASSISTANT, HUB_CONFIG, scopes.ADMIN, FETCH, RELEASES),
-)
-LEVELS = ("maintainer", "full")
-ROLE_OF_LEVEL = {"maintainer": "write", "full": "admin"}
+ROLE_OF_LEVEL: dict[Level, str] = {"maintainer": "write", "full": "admin"}
+_Permissions: TypeAlias = tuple[tuple[Domain, str | None], ...]
 
 MISSING = "missing authentication information"
 REVOKED_KEY = "API key revoked"
@@ -52,18 +42,15 @@ READS_ONLY = (
     "this client has read-only access: sign in again and grant write access, "
     "which needs two-factor authentication on the account"
 )
-PUBLISH = job_publishers.PUBLISH
-FEED, BADGE = "feed", "badge"
-"""The permissions of keys embedded in URLs: read one package's feed or badge."""
 NOT_ALLOWED = "account not authorized for this action"
 
 
-def allows(actor: Actor, domain: str, resource: str | None = None) -> bool:
+def allows(actor: Actor, domain: Domain, resource: str | None = None) -> bool:
     """Whether the actor's credential has a permission. A password has all except `admin`.
 
     This is the only place that checks keys and tokens. The owner's roles are checked separately.
     """
-    if domain == scopes.ADMIN and not _may_hold_admin(actor):
+    if domain == "admin" and not _may_hold_admin(actor):
         return False
     if actor.is_job:
         granted = any(
@@ -73,7 +60,7 @@ def allows(actor: Actor, domain: str, resource: str | None = None) -> bool:
     if is_restricted(actor):
         # Hex requests a token for the whole repository, so its scope must not grant that.
         repository, _, package = (resource or "").partition("/")
-        return domain == FETCH and (repository, package) in named_packages(actor)
+        return domain == "fetch" and (repository, package) in named_packages(actor)
     credential = actor.credential
     return credential is None or _carries(credential, domain, resource)
 
@@ -83,7 +70,7 @@ def is_read_only_key(actor: Actor) -> bool:
     if actor.key is None or actor.is_job:
         return False
     return all(
-        given.domain in ("repository", "repositories", FETCH) or given.resource == "read"
+        given.domain in ("repository", "repositories", "fetch") or given.resource == "read"
         for given in actor.key.permissions
     )
 
@@ -91,7 +78,7 @@ def is_read_only_key(actor: Actor) -> bool:
 def is_restricted(actor: Actor) -> bool:
     """Whether the credential is a key for named packages, or one of its tokens."""
     key = actor.key or actor.exchanged_key
-    return key is not None and any(given.domain == FETCH for given in key.permissions)
+    return key is not None and any(given.domain == "fetch" for given in key.permissions)
 
 
 def named_packages(actor: Actor) -> list[tuple[str, str]]:
@@ -99,7 +86,7 @@ def named_packages(actor: Actor) -> list[tuple[str, str]]:
     key, token, found = actor.key or actor.exchanged_key, actor.token, []
     for given in key.permissions if key else ():
         repository, _, package = (given.resource or "").partition("/")
-        if given.domain == FETCH and (token is None or _carries(token, "repository", repository)):
+        if given.domain == "fetch" and (token is None or _carries(token, "repository", repository)):
             found.append((repository, package))
     return found
 
@@ -125,7 +112,7 @@ def job_repositories(actor: Actor) -> set[str]:
 
 def is_publishing_job(actor: Actor) -> bool:
     """Whether the credential is the key of a CI job that publishes a package."""
-    return actor.token is None and any(given.domain == PUBLISH for given in of_job(actor))
+    return actor.token is None and any(given.domain == "publish" for given in of_job(actor))
 
 
 def may_delegate(actor: Actor, given: Permission, organization: str | None) -> bool:
@@ -165,16 +152,21 @@ def may_delegate_fetch(actor: Actor, repository: str | None) -> bool:
 
 def could_delegate_fetch(key: Key, repository: str) -> bool:
     """Whether a key could fetch from a repository or, in release 0.1, create a key that does."""
-    sufficient = (("repository", repository), ("api", "write"), (ADMINISTERS, repository))
-    return any(_carries(key, *each) for each in (*sufficient, (HUB_CONFIG, None)))
+    sufficient: _Permissions = (
+        ("repository", repository),
+        ("api", "write"),
+        ("organization", repository),
+        ("hub", None),
+    )
+    return any(_carries(key, *each) for each in sufficient)
 
 
 def is_url_key(key: Key) -> bool:
     """Whether this is a feed or badge key. It is exposed in URLs, so it is valid nowhere else."""
-    return any(given.domain in (FEED, BADGE) for given in key.permissions)
+    return any(given.domain in ("feed", "badge") for given in key.permissions)
 
 
-def _carries(credential: Key | Token, domain: str, resource: str | None) -> bool:
+def _carries(credential: Key | Token, domain: Domain, resource: str | None) -> bool:
     if isinstance(credential, Key):
         return any(
             _grants(given.domain, given.resource, domain, resource)
@@ -186,12 +178,14 @@ def _carries(credential: Key | Token, domain: str, resource: str | None) -> bool
     return any(_grants(given.domain, given.resource, domain, resource) for given in given_by_scope)
 
 
-def _grants(given: str, given_resource: str | None, domain: str, resource: str | None) -> bool:
+def _grants(
+    given: Domain, given_resource: str | None, domain: Domain, resource: str | None
+) -> bool:
     match domain:
         case "api" if resource == "write":
             return given == "api" and given_resource in (None, "write")
         case "api":
-            return given in ("api", "package", ADMINISTERS)
+            return given in ("api", "package", "organization")
         case "package":
             return given == "package" and given_resource in (None, resource)
         case "admin":
@@ -237,11 +231,11 @@ def require_write(
     `publishes`, so is a CI job's permission for that package, which need not exist yet. Packages
     are written as `repository/name`. With `releases`, so is that permission.
     """
-    if allows(actor, "api", "write") or (releases and allows(actor, RELEASES)):
+    if allows(actor, "api", "write") or (releases and allows(actor, "releases")):
         return
-    if publishes is not None and allows(actor, PUBLISH, publishes):
+    if publishes is not None and allows(actor, "publish", publishes):
         return
-    if administration and actor.organization and allows(actor, ADMINISTERS, actor.organization):
+    if administration and actor.organization and allows(actor, "organization", actor.organization):
         return
     if package is None or not allows(actor, "package", package):
         for grant in actor.job:
@@ -256,18 +250,18 @@ def require_write(
 
 def require_hub_config(actor: Actor) -> None:
     """Raise Forbidden unless the actor is a hub administrator with the `hub` permission."""
-    if not (actor.user and actor.user.admin and allows(actor, HUB_CONFIG)):
-        raise Forbidden(f"this requires a hub administrator's key with the permission {HUB_CONFIG}")
+    if not (actor.user and actor.user.admin and allows(actor, "hub")):
+        raise Forbidden("this requires a hub administrator's key with the permission hub")
 
 
 def may_appoint_administrators(actor: Actor) -> bool:
     """Whether a hub administrator's credential, if any, covers granting that role. `hub` does not."""
-    return actor.credential is None or allows(actor, scopes.ADMIN)
+    return actor.credential is None or allows(actor, "admin")
 
 
 def require_admin(actor: Actor, *, write: bool) -> None:
     """Raise Forbidden unless the actor may use the admin API."""
-    if not allows(actor, scopes.ADMIN, None if write else "read"):
+    if not allows(actor, "admin", None if write else "read"):
         raise admin_required(write=write)
 
 
@@ -282,9 +276,7 @@ def admin_required(*, write: bool) -> Forbidden:
 def still_administers(actor: Actor, *, write: bool = True) -> bool:
     """Whether an actor from `continued_access` is an administrator with a sufficient key, if any."""
     is_admin = actor.user is not None and actor.user.admin
-    return is_admin and (
-        actor.key is None or allows(actor, scopes.ADMIN, None if write else "read")
-    )
+    return is_admin and (actor.key is None or allows(actor, "admin", None if write else "read"))
 
 
 def still_maintains(view: View, actor: Actor, repository: str, package: str) -> bool:
@@ -326,7 +318,7 @@ def _owner_has_role(view: View, actor: Actor, organization: str, role: str) -> b
         return role == "write" and any(grant.repository == organization for grant in actor.job)
     if actor.organization is not None:
         return actor.organization == organization and (
-            role != "admin" or allows(actor, ADMINISTERS, organization)
+            role != "admin" or allows(actor, "organization", organization)
         )
     if actor.user is None:
         return False
@@ -363,7 +355,7 @@ def may_fetch_public(actor: Actor) -> bool:
     # Any key can be exchanged for a token without scopes, so the key decides for its tokens.
     token, key = actor.token, actor.key or actor.exchanged_key
     given = key.permissions if key else [*map(scopes.permission, token.scopes)] if token else ()
-    limited = ((ASSISTANT, None), (scopes.ADMIN, "read"))
+    limited: _Permissions = (("mcp", None), ("admin", "read"))
     return not given or any((each.domain, each.resource) not in limited for each in given)
 
 
@@ -389,7 +381,7 @@ def fetchable_packages(view: View, actor: Actor) -> dict[str, list[str]]:
     return found
 
 
-def is_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> bool:
+def is_owner(view: View, actor: Actor, repository: str, package: str, level: Level) -> bool:
     """Whether the actor has this level on an existing package (rule *package-owner*)."""
     if actor.is_job:
         return level == "maintainer" and _job_publishes(view, actor, repository, package)
@@ -428,7 +420,7 @@ def _is_outsider(view: View, actor: Actor, repository: str, package: str) -> boo
 
 def _job_publishes(view: View, actor: Actor, repository: str, package: str) -> bool:
     # The rows are read again because an upload can finish long after it was authenticated.
-    return allows(actor, PUBLISH, f"{repository}/{package}") and any(
+    return allows(actor, "publish", f"{repository}/{package}") and any(
         view.get(Publisher, repository, package, grant.publisher_id)
         and (repository != PUBLIC or view.get(Owner, PUBLIC, package, grant.owner.name or ""))
         for grant in actor.job
@@ -452,18 +444,18 @@ def _require_continued_access(view: View, actor: Actor, package: str) -> None:
 
 
 def _writes(key: Key, package: str) -> bool:
-    sufficient = (("api", "write"), ("package", package), (RELEASES, None))
+    sufficient: _Permissions = (("api", "write"), ("package", package), ("releases", None))
     return any(_carries(key, *each) for each in sufficient)
 
 
-def _owns(view: View, actor: Actor, owner: Owner, level: str, role: str) -> bool:
+def _owns(view: View, actor: Actor, owner: Owner, level: Level, role: str) -> bool:
     if actor.user is not None and owner.username == actor.user.username:
         return LEVELS.index(owner.level) >= LEVELS.index(level)
     organization = view.get(Organization, owner.username)
     return organization is not None and has_role(view, actor, organization.name, role)
 
 
-def require_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> None:
+def require_owner(view: View, actor: Actor, repository: str, package: str, level: Level) -> None:
     """Raise Forbidden or NotFound unless the actor owns the package at `level`.
 
     This is the *package-owner* rule. A new package requires permission to create it.

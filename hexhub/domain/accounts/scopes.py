@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import cast
 
 from cluster import View
 from hexhub.domain.accounts import organizations
 from hexhub.domain.core import actors
 from hexhub.errors import OauthRefused
 from hexhub.schema import PUBLIC, Key, Membership, Permission
+from hexhub.schema.access_types import StoredDomain
 
 SCOPES_MAX = 200
 LENGTH_MAX = 8192
 ASSISTANT = "mcp"
 """The scope of a token that is valid only for `/mcp`."""
-ADMIN, ADMIN_READ = actors.ADMIN, "admin:read"
+ADMIN, ADMIN_READ = "admin", "admin:read"
 ADMIN_SCOPES = (ADMIN, ADMIN_READ)
 CLI_CLIENT_ID = actors.CLI_CLIENT_ID
 EXCEEDED = "Requested scopes exceed API key permissions"
@@ -57,9 +59,9 @@ def split_api_scope(scopes: Iterable[str]) -> tuple[str, ...]:
 
 
 def permission(scope: str) -> Permission:
-    """Convert a scope to a permission."""
+    """Convert a scope to a permission. An unknown name grants nothing."""
     domain, _, resource = scope.partition(":")
-    return Permission(domain=domain, resource=resource or None)
+    return Permission(domain=cast("StoredDomain", domain), resource=resource or None)
 
 
 def allows_write(scopes: Iterable[str]) -> bool:
@@ -133,7 +135,7 @@ def _allowed(given: Permission) -> tuple[str, ...]:
             return ("api:read",)
         case "repository" | "docs" | "organization" as domain, str(name):
             return (f"{domain}:{name}",)
-        case actors.FETCH, str(package):  # the key continues to restrict the token
+        case "fetch", str(package):  # the key continues to restrict the token
             return (f"repository:{package.partition('/')[0]}",)
     return ()
 

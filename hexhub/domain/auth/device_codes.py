@@ -49,7 +49,7 @@ def request(
 ) -> DeviceCode:
     """Start a device authorization. Raises OauthRefused if the user code is in use."""
     if client.client_id == scopes.CLI_CLIENT_ID:
-        key_permissions.require_admin_support(tx)
+        key_permissions.require_support(tx, "admin")
     if any(row.expires_at > now for row in tx.find(DeviceCode, "user_code", codes.user_code)):
         raise OauthRefused("server_error", "Try again")
     row = DeviceCode(

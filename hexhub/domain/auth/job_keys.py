@@ -92,9 +92,7 @@ def fetch_problem(view: View, row: Publisher, repository: str) -> str | None:
     # This organization neither sees nor owns the publisher, so the access ends with its creator's.
     name = row.created_by.partition(":")[2]
     user = view.get(User, name)
-    privileged = row.privileged or (
-        key and permissions.allows(Actor(key=key), permissions.HUB_CONFIG)
-    )
+    privileged = row.privileged or (key and permissions.allows(Actor(key=key), "hub"))
     is_member = view.get(Membership, repository, name) is not None
     if user and not user.disabled and (is_member or (privileged and user.admin)):
         return None

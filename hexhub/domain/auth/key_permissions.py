@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from cluster import View
-from hexhub.domain.accounts import organizations, permissions, scopes, users
-from hexhub.domain.accounts.organization_keys import ADMINISTERS
+from hexhub.domain.accounts import organizations, permissions, users
 from hexhub.domain.core import cluster_version, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
-from hexhub.errors import Errors, Forbidden, Invalid
+from hexhub.errors import Forbidden, Invalid
 from hexhub.formats.configuration import key_presets
 from hexhub.formats.text.spelling import nearest
 from hexhub.schema import PUBLIC, Organization, Package, Permission
+from hexhub.schema.access_types import PERMISSION_TYPES, Domain, find_domain
 
 PERMISSIONS_MAX = 100
 NO_ACCESS = "you do not have access to this repository"
@@ -33,10 +33,6 @@ FETCH_ALONE = (
     "create a second key"
 )
 NOT_PRIVATE = "name a private package as ORGANIZATION/PACKAGE; the key can fetch all public ones"
-NEW_IN_0_6 = {
-    permissions.FETCH: "keys for named packages",
-    permissions.RELEASES: "publish-only keys",
-}
 ONLY_ADMINISTRATORS = (
     "only administrators of the organization can create keys with access beyond its repository; "
     "request the permission repository:{}"
@@ -59,7 +55,7 @@ def parse_requested(view: View, owner: str, requested: object) -> tuple[Permissi
 def require_combinable(given: Iterable[Permission]) -> None:
     """Raise Invalid if one key must not have all of these permissions."""
     domains = {each.domain for each in given}
-    if permissions.FETCH in domains and len(domains) > 1:
+    if "fetch" in domains and len(domains) > 1:
         raise Invalid({"permissions": FETCH_ALONE})
 
 
@@ -71,13 +67,11 @@ def require_grantable(
     An organization key outlives its creator, so `write` members may only create keys that fetch or
     publish in the organization's repository. `in_browser` means a recently authenticated session.
     """
-    for domain in sorted(NEW_IN_0_6.keys() & {each.domain for each in given}):
-        cluster_version.require(view, "0.6.0", NEW_IN_0_6[domain])
-    if any(each.domain == scopes.ADMIN for each in given):
-        if not (origin.operator or in_browser):
-            raise Forbidden(ADMIN_NOT_GRANTABLE)
-        require_admin_support(view)
-        given = [each for each in given if each.domain != scopes.ADMIN]
+    if any(each.domain == "admin" for each in given) and not (origin.operator or in_browser):
+        raise Forbidden(ADMIN_NOT_GRANTABLE)
+    for domain in sorted(PERMISSION_TYPES.keys() & {each.domain for each in given}):
+        require_support(view, domain)
+    given = [each for each in given if each.domain != "admin"]
     if origin.operator:
         return
     kind, _, name = owner.partition(":")
@@ -85,7 +79,7 @@ def require_grantable(
     for each in given:
         if not permissions.may_delegate(origin.actor, each, organization):
             text = ":".join(filter(None, (each.domain, each.resource)))
-            raise Forbidden(NOT_BY_KEY if text == permissions.HUB_CONFIG else NOT_HELD.format(text))
+            raise Forbidden(NOT_BY_KEY if text == "hub" else NOT_HELD.format(text))
     if (
         organization is not None
         and role_to_grant(organization, given) == "admin"
@@ -94,9 +88,16 @@ def require_grantable(
         raise Forbidden(ONLY_ADMINISTRATORS.format(organization))
 
 
-def require_admin_support(view: View) -> None:
-    """Raise MemberTooOld while a member would not remove `admin` from a demoted user."""
-    cluster_version.require(view, "0.3.0", "remote administration")
+def require_support(view: View, domain: Domain) -> None:
+    """Raise MemberTooOld while a member would mishandle a permission.
+
+    For example, 0.2.0 would not remove `admin` from a demoted user.
+    """
+    kind = PERMISSION_TYPES[domain]
+    if kind.first_schema > 1:
+        cluster_version.require(
+            view, cluster_version.oldest_release(kind.first_schema), kind.purpose
+        )
 
 
 def role_to_grant(organization: str, given: Iterable[Permission]) -> str:
@@ -107,10 +108,10 @@ def role_to_grant(organization: str, given: Iterable[Permission]) -> str:
 def _within_repository(given: Permission, organization: str) -> bool:
     match given.domain:
         case (
-            "repository" | "docs" | "repositories" | permissions.ASSISTANT
+            "repository" | "docs" | "repositories" | "mcp"
         ):  # an organization key reaches only its own repository
             return True
-        case "package" | "project" | permissions.FETCH:
+        case "package" | "project" | "fetch":
             return str(given.resource).startswith(f"{organization}/")
     return False
 
@@ -129,14 +130,16 @@ def parse(owner: str, item: object) -> Permission:
     # Hex's API ignores unknown fields, but a permission without its resource is the widest one.
     if "resource" not in item and (typo := _find_misspelled_resource(item)):
         raise Invalid({"permissions": {"resource": f"is misspelled as {typo!a}"}})
-    domain, resource = item.get("domain"), item.get("resource")
+    resource = item.get("resource")
     resource = None if resource == "" else resource
     kind, _, name = owner.partition(":")
-    if domain == ADMINISTERS and resource is None and kind == "org":
+    domain = _parse_domain(item.get("domain"), resource, of_organization=kind == "org")
+    if domain == "organization" and resource is None and kind == "org":
         resource = name
-    if errors := _shape_problem(domain, resource, of_organization=kind == "org"):
-        raise Invalid({"permissions": errors})
-    assert isinstance(domain, str)
+    if resource is not None and validation.text(resource):
+        raise Invalid({"permissions": {"resource": "expected type string"}})
+    if not PERMISSION_TYPES[domain].accepts(resource):
+        raise Invalid({"permissions": {"resource": RESOURCE_INVALID}})
     assert resource is None or isinstance(resource, str)
     if domain == "package" and resource and "/" not in resource:
         resource = f"{PUBLIC}/{resource}"
@@ -154,35 +157,25 @@ def _find_misspelled_resource(item: dict[object, object]) -> str | None:
     return nearest("resource", suspects)
 
 
-def _shape_problem(domain: object, resource: object, *, of_organization: bool) -> Errors | None:
-    if problem := validation.text(domain):
-        return {"domain": problem}
-    if domain not in permissions.DOMAINS:
-        preset = key_presets.closest_to_hexpm(
-            str(domain), names_package=resource is not None, of_organization=of_organization
-        )
-        advice = f": {domain} exists only on hex.pm; the closest preset is {preset}"
-        return {"domain": f"is invalid{advice if preset else ''}"}
-    if resource is not None and validation.text(resource):
-        return {"resource": "expected type string"}
-    valid = {
-        "api": resource in (None, "read", "write"),
-        scopes.ADMIN: resource in (None, "read"),
-        "repositories": resource is None,
-        permissions.ASSISTANT: resource is None,
-        permissions.HUB_CONFIG: resource is None,
-        permissions.RELEASES: resource is None,
-    }.get(str(domain), resource is not None)
-    return None if valid else {"resource": RESOURCE_INVALID}
+def _parse_domain(name: object, resource: object, *, of_organization: bool) -> Domain:
+    if problem := validation.text(name):
+        raise Invalid({"permissions": {"domain": problem}})
+    if (domain := find_domain(name)) and PERMISSION_TYPES[domain].is_requestable:
+        return domain
+    preset = key_presets.closest_to_hexpm(
+        str(name), names_package=resource is not None, of_organization=of_organization
+    )
+    advice = f": {name} exists only on hex.pm; the closest preset is {preset}"
+    raise Invalid({"permissions": {"domain": f"is invalid{advice if preset else ''}"}})
 
 
-def _access_problem(view: View, owner: str, domain: str, resource: str | None) -> str | None:
+def _access_problem(view: View, owner: str, domain: Domain, resource: str | None) -> str | None:
     """Return an error message if the owner lacks the access that the key would grant."""
     kind, _, name = owner.partition(":")
-    if domain == ADMINISTERS:
+    if domain == "organization":
         own = kind == "org" and resource == name
         return None if own else "only a key of the organization itself can administer it"
-    if domain in (permissions.HUB_CONFIG, scopes.ADMIN):
+    if domain in ("hub", "admin"):
         own = kind == "user" and users.find(view, name).admin
         return None if own else "only a hub administrator can have this permission"
     if domain in ("repository", "docs", "project"):
@@ -196,7 +189,7 @@ def _access_problem(view: View, owner: str, domain: str, resource: str | None) -
             and organizations.role_of(view, organization, name) is not None
         )
         return None if allowed else NO_ACCESS
-    if domain == permissions.FETCH:
+    if domain == "fetch":
         repository, _, package = str(resource).partition("/")
         if repository == PUBLIC or not package:
             return NOT_PRIVATE

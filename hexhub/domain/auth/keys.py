@@ -141,7 +141,7 @@ def grant(
         raise Invalid(
             {"permissions": f"should have at most {key_permissions.PERMISSIONS_MAX} item(s)"}
         )
-    narrowed = key.narrowed and given.domain != organization_keys.ADMINISTERS
+    narrowed = key.narrowed and given.domain != "organization"
     changed = msgspec.structs.replace(
         key,
         permissions=(*key.permissions, given),

@@ -15,7 +15,6 @@ from typing import Any
 
 from cluster import Record
 from hexhub.domain.accounts.memberships import ROLES
-from hexhub.domain.accounts.permissions import LEVELS
 from hexhub.schema import (
     AcceptedAdvisory,
     Identity,
@@ -28,6 +27,7 @@ from hexhub.schema import (
     Token,
     User,
 )
+from hexhub.schema.access_types import LEVELS
 
 
 def _user(old: User, new: User) -> bool:

@@ -15,8 +15,10 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
 from hexhub.schema import PUBLIC, Organization, Owner, Package, User
+from hexhub.schema.access_types import LEVELS, Level
 
-FULL, MAINTAINER = "full", "maintainer"
+FULL: Level = "full"
+MAINTAINER: Level = "maintainer"
 
 
 def all_of(view: View, package: Package) -> list[Owner]:
@@ -68,7 +70,7 @@ def put(
         username = account.username
         _check_member(tx, repository, username)
     current = tx.get(Owner, repository, name, username)
-    wanted = str(level or (current.level if current else FULL))
+    wanted = next((each for each in LEVELS if each == level), current.level if current else FULL)
     others = [owner for owner in all_of(tx, package) if owner.username != username]
     retained = [] if transfer else others
     # a private package may never have had an owner, but one with a full owner keeps one

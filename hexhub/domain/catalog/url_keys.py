@@ -6,12 +6,12 @@ from datetime import datetime
 
 from cluster import Transaction
 from hexhub.domain.accounts import viewers
-from hexhub.domain.accounts.permissions import BADGE, FEED
 from hexhub.domain.auth import keys
 from hexhub.domain.catalog import packages
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import PUBLIC, Key, Permission
+from hexhub.schema.access_types import find_domain
 
 
 def create(
@@ -30,9 +30,10 @@ def create(
     if origin.actor.user is None:
         raise NotFound
     packages.find(tx, viewers.authenticated(origin.actor), repository, name)
-    if kind not in (FEED, BADGE):
-        raise Invalid({"kind": f"must be {FEED} or {BADGE}"})
+    domain = find_domain(kind)
+    if domain not in ("feed", "badge"):
+        raise Invalid({"kind": "must be feed or badge"})
     about = name if repository == PUBLIC else f"{repository}-{name}"
-    given = (Permission(domain=kind, resource=f"{repository}/{name}"),)
+    given = (Permission(domain=domain, resource=f"{repository}/{name}"),)
     owner = f"user:{origin.actor.user.username}"
     return keys.add(tx, origin, owner, f"{kind}-{about}", given, None, secret_hash, now)

@@ -6,12 +6,6 @@ from dataclasses import dataclass, replace
 
 from hexhub.schema import Key, Permission, Token, User
 
-ADMIN = "admin"
-"""The permission domain of the admin API."""
-HUB_CONFIG = "hub"
-"""The permission to export and apply hub.yaml. Only hub administrators can hold it."""
-FETCH = "fetch"
-"""The permission to read one private package. A key that has it has no other kind of permission."""
 CLI_CLIENT_ID = "b3f1c6d2-7a94-4e08-8c5b-2d6e9f0a41c7"
 """The OAuth client of `hexhub login`. The admin scopes are valid only for this client."""
 

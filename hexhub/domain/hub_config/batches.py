@@ -20,7 +20,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core import settings
-from hexhub.domain.core.actors import HUB_CONFIG, Actor
+from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.hub_config import applied_files, earlier_applies
@@ -84,7 +84,7 @@ class Apply(batches.Operation, frozen=True, kw_only=True):
         return None if self.discarding else msgspec.structs.replace(self, discarding=True)
 
     def is_permitted(self, view: View, actor: Actor, *, operator: bool) -> bool:
-        if actor.user and actor.user.admin and permissions.allows(actor, HUB_CONFIG):
+        if actor.user and actor.user.admin and permissions.allows(actor, "hub"):
             return True
         return super().is_permitted(view, actor, operator=operator)
 

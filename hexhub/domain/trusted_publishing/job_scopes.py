@@ -21,7 +21,7 @@ def parse(scope: object) -> Permission:
         )
     if match[1]:
         return Permission(domain="repository", resource=match[1])
-    return Permission(domain=permissions.PUBLISH, resource=match[2])
+    return Permission(domain="publish", resource=match[2])
 
 
 def resolve(view: View, requested: Permission) -> Permission:
@@ -34,12 +34,12 @@ def resolve(view: View, requested: Permission) -> Permission:
 
 def is_named_by(row: Publisher, wanted: Permission) -> bool:
     """Whether a publisher is configured to give its jobs this permission."""
-    if wanted.domain == permissions.PUBLISH:
+    if wanted.domain == "publish":
         return wanted.resource == f"{row.repository}/{row.package}"
     return wanted.resource in row.fetches
 
 
 def describe(wanted: Permission) -> str:
     """Describe the permission for a refusal, as in `publish acme/core`."""
-    action = "publish" if wanted.domain == permissions.PUBLISH else "fetch from"
+    action = "publish" if wanted.domain == "publish" else "fetch from"
     return f"{action} {wanted.resource}"

@@ -14,6 +14,7 @@ from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization
+from hexhub.schema.access_types import Domain, find_domain
 from hexhub.sites.api import access, rate_limiting
 from hexhub.sites.api.pipeline import api
 
@@ -34,7 +35,7 @@ async def test(call: Call) -> StreamResponse:
     _has_domain(call)
     permissions.require_credentials(call.actor)
     permissions.require_verified(call.actor)
-    domain, resource = str(call.parameter("domain")), call.parameter("resource")
+    domain, resource = find_domain(call.parameter("domain")), call.parameter("resource")
     resource = str(resource) if resource not in (None, "") else None
     if domain == "package" and resource and "/" not in resource:
         resource = f"{PUBLIC}/{resource}"
@@ -42,10 +43,14 @@ async def test(call: Call) -> StreamResponse:
         with call.hub.store.view() as view:
             if named := permissions.fetchable_packages(view, call.actor).get(resource):
                 # `mix hex.organization auth` tests a key for the whole repository.
-                domain, resource = permissions.FETCH, f"{resource}/{named[0]}"
+                domain, resource = "fetch", f"{resource}/{named[0]}"
             else:
                 resource = permissions.governing_repository(view, resource)
-    if call.actor.credential is None or not permissions.allows(call.actor, domain, resource):
+    if (
+        domain is None
+        or call.actor.credential is None
+        or not permissions.allows(call.actor, domain, resource)
+    ):
         raise Unauthenticated(permissions.NOT_AUTHORIZED)
     with call.hub.store.view() as view:
         if not _has_access(view, call.actor, domain, resource):
@@ -61,14 +66,14 @@ async def test(call: Call) -> StreamResponse:
     )
 
 
-def _has_access(view: View, actor: Actor, domain: str, resource: str | None) -> bool:
+def _has_access(view: View, actor: Actor, domain: Domain, resource: str | None) -> bool:
     if domain in ("repository", "docs", "organization"):
         return (
             resource is not None
             and view.get(Organization, resource) is not None
             and permissions.has_role(view, actor, resource, "read")
         )
-    if domain == permissions.FETCH and resource is not None:
+    if domain == "fetch" and resource is not None:
         repository, _, name = resource.partition("/")
         return permissions.may_fetch(view, actor, repository, name)
     if domain == "package" and resource is not None:

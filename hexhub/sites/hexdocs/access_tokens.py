@@ -49,7 +49,7 @@ def may_read(call: Call, actor: Actor, place: DocsTarget) -> bool:
             return False
     if repository == PUBLIC:
         return is_open(call, repository) or permissions.may_fetch_public(actor)
-    if permissions.allows(actor, permissions.FETCH, f"{repository}/{place.name}"):
+    if permissions.allows(actor, "fetch", f"{repository}/{place.name}"):
         return True
     return any(permissions.allows(actor, domain, repository) for domain in ("docs", "repository"))
 

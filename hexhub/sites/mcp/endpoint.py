@@ -68,7 +68,7 @@ def _require_reader(call: Call) -> None:
         ):
             raise Unauthenticated(permissions.MISSING)
         return
-    if not permissions.allows(actor, permissions.ASSISTANT):
+    if not permissions.allows(actor, "mcp"):
         permissions.require_read(actor)
 
 

@@ -37,7 +37,7 @@ def require_files(call: Call, repository: str) -> None:
     if repository == PUBLIC or any(
         permissions.allows(call.actor, *each)
         for each in (
-            (permissions.ASSISTANT,),
+            ("mcp",),
             ("repository", repository),
             ("docs", repository),
         )

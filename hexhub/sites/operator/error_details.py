@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from cluster import View
-from hexhub.domain.accounts import permissions, users
+from hexhub.domain.accounts import users
 from hexhub.domain.auth import key_permissions
 from hexhub.errors import Errors, HubError, Invalid, InvalidAsText, NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Membership, Organization, Package, Policy, Release
+from hexhub.schema.access_types import REQUESTABLE_DOMAINS
 
 _WITHOUT_NAME = str(NotFound())
 _NAMES = {
@@ -54,7 +55,7 @@ def _add_field_details(errors: Errors, call: Call) -> dict[str, str | Errors]:
         if isinstance(message, Mapping):
             found[field] = _add_field_details(message, call)
         elif message == "is invalid" and field == "domain":
-            found[field] = f"must be one of {', '.join(sorted(permissions.DOMAINS))}"
+            found[field] = f"must be one of {', '.join(sorted(REQUESTABLE_DOMAINS))}"
         elif (
             message == "has invalid format" and field in ("name", "username") and subject in _NAMES
         ):

@@ -45,7 +45,7 @@ async def whoami(call: Call) -> object:
         credential, name, expires_at = "key", actor.key.name, actor.key.revoke_at
     elif actor.token is not None:
         credential, expires_at = "token", actor.token.refresh_until
-    writes = not is_remote(call) or permissions.allows(actor, scopes.ADMIN)
+    writes = not is_remote(call) or permissions.allows(actor, "admin")
     return {
         "username": actor.name,
         "permission": scopes.ADMIN if writes else scopes.ADMIN_READ,

@@ -75,7 +75,7 @@ async def _describe(hub: Hub, repository: str, name: str, needed: Requirement) -
         return f"{text} A vendor's packages need the fetch preset."
     if await _is_public(hub, needed.package):
         text += f" rebar3 would install the public package {needed.package} instead."
-    return f"{text} It needs the permission {permissions.FETCH}:{dependency}."
+    return f"{text} It needs the permission fetch:{dependency}."
 
 
 async def _is_public(hub: Hub, name: str) -> bool:

@@ -7,7 +7,6 @@ import hashlib
 from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup
 
-from hexhub.domain.accounts.permissions import BADGE
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
@@ -61,7 +60,7 @@ async def named_badge(call: Call) -> StreamResponse:
 
 async def _badge(call: Call, repository: str, file: str, kind: str) -> StreamResponse:
     name = file.removesuffix(".svg")
-    package = await subscription_urls.authorize_package(call, repository, name, BADGE)
+    package = await subscription_urls.authorize_package(call, repository, name, "badge")
     listed = await visible_lists.summarize(call, package)
     if listed is None or name == file:
         raise NotFound

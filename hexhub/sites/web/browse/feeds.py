@@ -9,7 +9,6 @@ from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup
 
 from hexhub.derived import time_slices
-from hexhub.domain.accounts.permissions import FEED
 from hexhub.errors import NotFound
 from hexhub.formats.text.control_characters import for_markup
 from hexhub.http.call import Call
@@ -129,7 +128,7 @@ async def _package(call: Call, repository: str, file: str) -> Response:
     name = file.removesuffix(".xml")
     if name == file:
         raise NotFound
-    found = await subscription_urls.authorize_package(call, repository, name, FEED)
+    found = await subscription_urls.authorize_package(call, repository, name, "feed")
     releases = await time_slices.read_one(
         call.hub.store, lambda view: visibility.releases_of(call.hub, view, found)
     )

@@ -5,13 +5,13 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import viewers
-from hexhub.domain.accounts.permissions import BADGE
 from hexhub.domain.catalog import packages, url_keys
 from hexhub.errors import NotFound, Unauthenticated
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Package
+from hexhub.schema.access_types import Domain
 from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import api_key_forms, pages
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, form_pipeline, form_text
@@ -21,7 +21,7 @@ routes = Routes(form_pipeline)
 PATH = "/follow/{repository}/{name}"
 
 
-async def authorize_package(call: Call, repository: str, name: str, kind: str) -> Package:
+async def authorize_package(call: Call, repository: str, name: str, kind: Domain) -> Package:
     """Authorize a feed or badge request (`kind`) and return the package.
 
     Uses the key in the URL if there is one. Raises NotFound for any invalid key.
@@ -70,7 +70,7 @@ async def create(call: Call) -> StreamResponse:
         )
     page = package_paths.package_path(repository, name)
     inside = "" if repository == PUBLIC else f"{repository}/"
-    path = f"{page}/badge.svg" if kind == BADGE else f"/feeds/packages/{inside}{name}.xml"
+    path = f"{page}/badge.svg" if kind == "badge" else f"/feeds/packages/{inside}{name}.xml"
     return pages.page(
         "browse/follow.html",
         kind=kind,

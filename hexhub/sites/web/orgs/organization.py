@@ -14,7 +14,6 @@ from aiohttp.web import Response, StreamResponse
 from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import invitations, organizations, pending_members, permissions
-from hexhub.domain.accounts.organization_keys import ADMINISTERS
 from hexhub.domain.auth import keys
 from hexhub.domain.rules import policies
 from hexhub.errors import Forbidden, Invalid, NotFound
@@ -49,7 +48,7 @@ PRESET_OF_MAY = {
     "admin": key_presets.ORG_ADMIN,
 }
 """The key form's `may` field predates `preset`. Any other value of it means `fetch`."""
-ADMINISTRATION = {"domain": ADMINISTERS}
+ADMINISTRATION = {"domain": "organization"}
 """The key permission to administer the organization that owns the key."""
 
 
@@ -224,7 +223,7 @@ def _keys(view: View, organization: str, now: datetime) -> list[dict[str, Any]]:
                 "key": key,
                 "maker": maker or kind,
                 "left": kind == "user" and view.get(Membership, organization, maker) is None,
-                "administers": any(each.domain == ADMINISTERS for each in key.permissions),
+                "administers": any(each.domain == "organization" for each in key.permissions),
             }
         )
     rows.sort(key=lambda row: not row["left"])

@@ -136,9 +136,7 @@ def _permissions(call: Call) -> list[dict[str, str | None]]:
     if "repositories" in call.body:
         found.append({"domain": "repositories", "resource": None})
     found += [
-        {"domain": domain, "resource": None}
-        for domain in (permissions.ASSISTANT, permissions.HUB_CONFIG)
-        if domain in call.body
+        {"domain": domain, "resource": None} for domain in ("mcp", "hub") if domain in call.body
     ]
     for field in call.body:
         domain, colon, name = field.partition(":")

@@ -18,6 +18,7 @@ from hexhub.domain.core import cluster_version
 from hexhub.domain.core.actors import NOBODY, Actor, JobGrant
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.errors import Forbidden, HubError, Invalid, MemberTooOld, NotFound, Unauthenticated
+from hexhub.schema.access_types import LEVELS
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -289,7 +290,7 @@ async def test_ownership_of_a_package(view):
         (Actor(user=s.User(username="x", **TIMES), key=key()), "hexpm/new", (Unauthenticated,) * 2),
     ):
         check = permissions.require_owner, view, actor, *package.split("/")
-        assert tuple(refusal(*check, level) for level in permissions.LEVELS) == expected, actor
+        assert tuple(refusal(*check, level) for level in LEVELS) == expected, actor
     assert not permissions.is_owner(view, user("outsider"), "acme", "core", "maintainer")
 
 
