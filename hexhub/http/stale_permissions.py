@@ -1,4 +1,4 @@
-"""Routes that may use stale permissions, and warnings about members that missed a revocation."""
+"""Requests that may use stale permissions, and warnings about members that missed a revocation."""
 
 from __future__ import annotations
 
@@ -7,22 +7,10 @@ from contextvars import ContextVar
 from datetime import UTC, datetime
 
 from hexhub.domain.auth import oauth_clients
+from hexhub.http import stale_routes
 from hexhub.http.call import Call
 
 READ_ONLY_NOTICE = "This node cannot reach the cluster leader and is temporarily read-only."
-
-READ = frozenset(
-    {
-        *("packages", "repos", "repo", "names", "versions", "tarballs", "docs", "policies"),
-        *("diff", "search", "search.json", "recent.json", "badges", "feeds", "sitemap.xml"),
-        *("users", "setup", "git", "upstreams", "sources", "", "{name}", "{path*}"),
-    }
-)
-"""First segments of the routes that only read packages and pages, with or without `/api`."""
-GUARDED = frozenset({"members", "audit-logs", "owners", "me", "test", "key"})
-"""Segments of routes that show permissions or accounts. These never use stale permissions."""
-OVERVIEW = frozenset({"/admin", "/admin/live", "/admin/cluster", "/api/admin/cluster"})
-"""Routes that administrators need during a quorum loss. They show node state, not user data."""
 
 COOKIE = "hexhub-late"
 COOKIE_MAX_AGE_S = 60
@@ -33,10 +21,7 @@ _late: ContextVar[dict[str, float] | None] = ContextVar("late", default=None)
 
 def may_read(pattern: str) -> bool:
     """Whether a route may be served with the last known permissions."""
-    if pattern in OVERVIEW:
-        return True
-    segments = pattern.removeprefix("/api").strip("/").split("/")
-    return segments[0] in READ and GUARDED.isdisjoint(segments)
+    return pattern in stale_routes.PATTERNS
 
 
 def is_key_exchange(call: Call) -> bool:

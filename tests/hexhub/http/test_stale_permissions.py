@@ -9,8 +9,9 @@ import pytest
 
 from cluster import Node, NoLeader
 from hexhub.formats.repository.resource_path import KEY_LISTS
-from hexhub.http import stale_permissions
+from hexhub.http import stale_permissions, stale_routes
 from hexhub.node import app
+from hexhub.sites import hexdocs, web
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.mirror.sources.world import with_source
@@ -23,6 +24,8 @@ GUARDED = {
     "the owner of the keys",
     "a person or organization",
     "who holds the link",
+    "full owners",
+    "owners, maintainers included",
 }
 UNKNOWN = "0123456789abcdef" * 2
 
@@ -40,10 +43,36 @@ def test_no_page_about_accounts_and_rights_goes_by_old_ones() -> None:
     key_lists = {
         f"/{base}/{{repository}}/{path}" for base in ("repos", "upstreams") for path in KEY_LISTS
     }
+    key_lists |= {f"/{path}" for path in KEY_LISTS}
     assert {each for each in read if "admin" in each or "keys" in each} == overview | key_lists
     fetched = [r.pattern for r in routes if r.allow.name == "who may fetch from the repository"]
     assert len(fetched) > 10
     assert set(fetched) <= set(read)
+
+
+def test_the_list_names_existing_routes_and_every_page_of_the_docs_host():
+    docs = {each.pattern for each in hexdocs.host_router(web.authenticate_session).routes}
+    assert docs - stale_routes.PATTERNS == {"/robots.txt"}
+    assert stale_routes.PATTERNS - docs <= {each.pattern for each in app.router().routes}
+
+
+async def test_package_settings_are_refused_without_a_leader(hub, mara, monkeypatch):
+    browser = Browser(hub)
+    await browser.sign_in("mara", PASSWORD)
+
+    async def statuses():
+        paths = ("publishers", "publishing", "retention", "releases/1.0.0/secrets")
+        responses = [await mara.get(f"/api/packages/decimal/{path}") for path in paths]
+        return {
+            each.status for each in (*responses, await browser.get("/packages/decimal?tab=manage"))
+        }
+
+    assert await statuses() <= {200, 404}
+    with monkeypatch.context() as patch:
+        lose_leader(patch)
+        patch.setattr(type(hub.hub.store), "barrier", AsyncMock(side_effect=NoLeader))
+        assert await statuses() == {503}
+        assert (await browser.get("/packages/decimal")).status == 200
 
 
 @pytest.fixture

@@ -161,6 +161,7 @@ def _shared_context(
         "diff_path": package_paths.diff_path,
         "ours": found.ours,
         "may_manage": found.ours
+        and not call.unconfirmed  # stale permissions only read the package
         and permissions.is_owner(view, call.actor, repository, name, "maintainer"),
         "public": PUBLIC,
         "url": call.hub.url,

@@ -33,7 +33,7 @@ from hexhub.sites.web.packages import (
 )
 
 if TYPE_CHECKING:
-    from cluster import View
+    from cluster import NoLeader, View
 
 Values: TypeAlias = dict[str, Any]
 
@@ -175,6 +175,8 @@ async def _activity(
 async def _manage(
     call: Call, found: visibility.VisiblePackage, release: Release, values: Values
 ) -> Values:
+    if call.unconfirmed:
+        raise NoLeader("cannot verify the package's owners")
     if not values["may_manage"]:
         raise NotFound
     package = found.package
