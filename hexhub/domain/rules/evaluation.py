@@ -5,7 +5,7 @@ also overrides cooldown, retired, advisory and license rules. Evaluation fails c
 missing or contradicted.
 
 Only the two owners of facts call this module: `domain.catalog.hosted_verdicts` and
-`mirror.verdicts`.
+`mirror.releases.verdicts`.
 """
 
 from __future__ import annotations
