@@ -64,7 +64,7 @@ async def test_package_settings_are_refused_without_a_leader(hub, mara, monkeypa
         paths = ("publishers", "publishing", "retention", "releases/1.0.0/secrets")
         responses = [await mara.get(f"/api/packages/decimal/{path}") for path in paths]
         return {
-            each.status for each in (*responses, await browser.get("/packages/decimal?tab=manage"))
+            each.status for each in (*responses, await browser.get("/packages/decimal?show=manage"))
         }
 
     assert await statuses() <= {200, 404}

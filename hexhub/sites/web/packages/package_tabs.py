@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator
 from typing import TYPE_CHECKING, Any, TypeAlias
 from urllib.parse import urlsplit
 
+from cluster import NoLeader
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import approvals_eligibility, permissions, viewers
 from hexhub.domain.catalog import downloads, owners, package_history, packages, publishing_rules
@@ -33,7 +34,7 @@ from hexhub.sites.web.packages import (
 )
 
 if TYPE_CHECKING:
-    from cluster import NoLeader, View
+    from cluster import View
 
 Values: TypeAlias = dict[str, Any]
 

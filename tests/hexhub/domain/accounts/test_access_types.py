@@ -38,9 +38,10 @@ def test_a_stored_permission_of_a_later_release_decodes():
 
 
 @pytest.mark.release
-def test_mypy_rejects_a_misspelled_permission_and_owner_level():
+def test_mypy_rejects_a_misspelled_permission_and_owner_level(tmp_path):
     """Strict mode reports each `type: ignore` that suppresses no error."""
-    command = [sys.executable, "-m", "mypy", "-c", USES]
+    (tmp_path / "uses.py").write_text(USES)
+    command = [sys.executable, "-m", "mypy", str(tmp_path / "uses.py")]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
 
