@@ -13,6 +13,7 @@ from typing import Literal
 from hexhub.cli.imports.source import NO_DOCS, SourceRelease
 from hexhub.cli.imports.target import HubPackage, HubRelease
 from hexhub.formats.repository.export_facts import PackageFacts
+from hexhub.schema import PUBLIC
 
 Part = Literal[
     "release",
@@ -93,8 +94,8 @@ def compare(expected: Expected, hub: HubPackage) -> Iterator[Difference]:
             yield from compare_dependencies(release, hub)
             yield from compare_retirement(expected, release, hub)
             yield from compare_docs(expected, release.version, hub)
-    for version, found in hub.releases.items():
-        yield from _compare_state(expected, version, found)
+    for version in hub.releases:
+        yield from _compare_state(expected, version, hub)
     for release in omitted_releases(expected, hub):
         yield from compare_retirement(expected, release, hub)
     if hub.releases:
@@ -136,10 +137,10 @@ def _compare_tarball(release: SourceRelease, hub: HubPackage) -> Difference | No
     return None
 
 
-def _compare_state(expected: Expected, version: str, found: HubRelease) -> Iterator[Difference]:
+def _compare_state(expected: Expected, version: str, hub: HubPackage) -> Iterator[Difference]:
     """Report a release on the hub that the source no longer serves."""
     facts, has_files = expected.facts, version in expected.releases
-    fact = facts.of(version) if facts else None
+    found, fact = hub.releases[version], facts.of(version) if facts else None
     if facts is None or fact is None:
         if not has_files:
             text = "is on the hub, but not in the source"
@@ -149,7 +150,11 @@ def _compare_state(expected: Expected, version: str, found: HubRelease) -> Itera
             "" if facts.removed else f" {version}"
         )
         command = f"hexhub package remove {subject} --reason 'Removed from the source'"
-        text = f"was removed from the source, but is still on the hub: run `{command}`"
+        advice = f"run `{command}`"
+        states = {each.state if each else None for each in map(facts.of, hub.releases)}
+        if expected.repository == PUBLIC and not facts.removed and states == {"removed"}:
+            advice = f"import another release first, or the name is lost; then {advice}"
+        text = f"was removed from the source, but is still on the hub: {advice}"
         yield Difference("removal", version, text, Resolution.OPERATOR)
     elif fact.state == "expired":
         text = "expired under the source's retention policy, and remains on the hub"

@@ -23,14 +23,14 @@ from hexhub.formats.repository.export_facts import ExportFacts, PackageFacts
 from hexhub.formats.repository.resource_path import ADVISORIES_FILE, EXPORT_STATE, FACTS_FILE
 from hexhub.schema import PUBLIC
 
-TRANSFER_AGAIN = "export again, and transfer the whole directory"
+TRANSFER_AGAIN = "export again, and replace this directory with a complete copy"
 NO_FACTS = (
     "is missing, so removals and the advisories of blocked releases were not compared: "
     "export with HexHub 0.7.0 or later, and transfer the whole directory"
 )
 NOT_COVERED = (
     "is on the hub, but not covered by this export, so its advisories, retirements and removals "
-    "were not compared"
+    "were not compared. If it came from the source, export once without --lock"
 )
 
 
@@ -68,8 +68,9 @@ class FactsImport:
 
     def has_only_removals(self) -> bool:
         """Whether the export covers packages, none of which has a release left."""
-        releases = (one for each in self._packages.values() for one in each.releases.values())
-        return bool(self._packages) and all(one.state != "published" for one in releases)
+        return bool(self._packages) and not any(
+            each.is_published for each in self._packages.values()
+        )
 
     async def start(self) -> None:
         """Import an organization's advisories first, so that no release is served without them."""
@@ -93,6 +94,11 @@ class FactsImport:
             unknown = [each for each in releases if stored.of(each.version) is None]
             known = [each for each in releases if stored.of(each.version) is not None]
             return stored, [*self._confirmed(known, stored, is_older=True), *unknown]
+        for version, fact in own.releases.items():
+            # A copy into an earlier one retains the tarballs that the export deleted.
+            is_deleted = fact.state != "published" or fact.blocked
+            if is_deleted and self._report.skipped.pop(f"{name}-{version}.tar", None):
+                self._report.counts["files of an earlier export ignored"] += 1
         if stored is not None and stored.exported_at > own.exported_at:
             date = stored.exported_at.isoformat(timespec="seconds")
             self._report.tolerate(
@@ -113,7 +119,7 @@ class FactsImport:
                 yield replace(release, retirement=fact.retirement)
             elif fact and fact.state == "expired" and fact.checksum is None:
                 yield release
-            elif is_older:
+            elif is_older or (fact and fact.state == "removed"):
                 text = "is not imported, because the source has since removed or replaced it"
                 self._report.tolerate(release.file, text)
             else:

@@ -181,7 +181,7 @@ class Pipeline:
         )
         if hub.limited:
             self._report.unverified["hub"] = LIMITED
-        if hub.changes.moved_to and not hub.releases:
+        if hub.changes.moved_to and not hub.releases and (found or (facts and facts.is_published)):
             text = f"was moved to {hub.changes.moved_to} on the hub, which an import does not undo"
             self._report.differences[name] = text
             return

@@ -52,7 +52,7 @@ def package_remove(
         )
     what = f"{package_name} with all its versions ({' '.join(versions)})"
     warnings = [f"The name {package_name} can never be published again."]
-    if version and _published_versions(options, path) == [version]:
+    if version and _loses_name(options, path, version):
         warnings.append(
             "This is the last published version. To retain the name, publish another first."
         )
@@ -66,13 +66,14 @@ def package_remove(
     show_removal(value, as_json)
 
 
-def _published_versions(options: Options, path: str) -> list[str]:
+def _loses_name(options: Options, path: str, version: str) -> bool:
     try:
-        return list(options.request("GET", path)["versions"])
+        shown = options.request("GET", path)
     except Failed as error:
         if error.exit_code != ExitCode.NOT_FOUND:
             raise
-        return []  # it has only staged or expired releases
+        return False  # it has only staged or expired releases
+    return shown["versions"] == [version] and not shown.get("retains_name")
 
 
 def show_removal(value: dict[str, Any], as_json: bool) -> None:

@@ -62,7 +62,12 @@ def list_advisories(options: Options, as_json: bool) -> None:
     """List the stored advisories."""
     value = options.request("GET", "/advisories")
     rows = [
-        (row["id"], row["rating"] or "", " ".join(row["packages"]), row["summary"][:80])
+        (
+            row["id"],
+            row["rating"] or "",
+            " ".join(row["packages"]),
+            ("(withdrawn) " if row["withdrawn"] else "") + row["summary"][:80],
+        )
         for row in value
     ]
     show(value, as_json, format_table(rows, ("ID", "RATING", "PACKAGES", "SUMMARY")))

@@ -27,6 +27,7 @@ from hexhub.formats.repository import registry as wire
 from hexhub.schema import (
     EVERY_REPOSITORY,
     PUBLIC,
+    UNKNOWN_SOURCE,
     Advisory,
     AdvisoryMove,
     AdvisoryRange,
@@ -91,7 +92,24 @@ def put_and_explain(
             )
         elif not entry.withdrawn_at and (cleared := {*earlier.packages} - {*row.packages}):
             warnings[entry.id] = f"no longer applies to {_list_names(cleared)}"
+        elif {*row.packages} - {*earlier.packages} and (
+            others := _entered_packages(row, statement)
+        ):
+            # It may correct the repository of an earlier record, which looks like an extension.
+            warnings[entry.id] = (
+                f"an earlier record still applies to {_list_names(others)}: if that is wrong, import "
+                "a withdrawal that names those packages"
+            )
     return changed, warnings
+
+
+def _entered_packages(row: Advisory, other: AdvisoryStatement) -> set[str]:
+    """The affected packages that an administrator may have named, except those of `other`."""
+    entered = (
+        each for each in row.statements if each.source in (statements.ADMINISTRATOR, UNKNOWN_SOURCE)
+    )
+    names = {one.name for each in entered for one in each.affected}
+    return names.intersection(row.packages) - {one.name for one in other.affected}
 
 
 def _list_names(names: Collection[str]) -> str:

@@ -100,6 +100,11 @@ def package_names(view: View, repository: str | None) -> dict[str, list[str]]:
     return {name: [row.name for row in view.scan(Package, name)] for name in selected}
 
 
+def repositories_with_removals(view: View) -> list[str]:
+    """Return the repositories that have facts to export even if they are empty or deleted."""
+    return sorted({row.repository for row in view.scan(Removed)})
+
+
 def is_mirrored(view: View, locked: LockedRelease) -> bool:
     """Whether a locked release comes from an upstream. A deleted hosted package does not."""
     if locked.organization != PUBLIC:

@@ -25,8 +25,10 @@ from hexhub.domain.publishing import releases
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import NotFound
 from hexhub.schema import (
+    PUBLIC,
     AuditRecord,
     ExpiredRelease,
+    ImportedPackage,
     Membership,
     Package,
     PackageMeta,
@@ -67,17 +69,19 @@ def remove_release(
 ) -> batches.Started:
     """Remove a published, staged or expired version. Raises NotFound, Invalid.
 
-    Removing the last published release removes the package.
+    Removing the last published release removes the package, unless it `retains_name`.
     """
     package, text = _package(tx, repository, name, now), parse_reason(reason)
     rows = list(stored_releases(tx, repository, name, str(releases.parse_version(version))))
     if not rows:
         raise NotFound
+    is_last = False
     if isinstance(rows[0], Release):
         release = rows[0]
-        if all(row.version == release.version for row in tx.scan(Release, repository, name)):
+        is_last = all(row.version == release.version for row in tx.scan(Release, repository, name))
+        if is_last and not retains_name(tx, repository, name):
             return remove_package(tx, origin, repository, name, reason, now)
-        quotas.charge(tx, repository, size=-release.size)
+        quotas.charge(tx, repository, size=-release.size, packages=-1 if is_last else 0)
     else:
         release = rows[0].release
     _notify_owners(tx, package, release.version, text, administrators(tx, repository), now)
@@ -90,7 +94,18 @@ def remove_release(
     tx.mark_revocation()
     params = audit_params.release(package, release) | {"reason": text}
     audit.record(tx, origin, "release.remove", params, now, package=package)
+    if is_last:
+        releases.delete_empty_package(tx, origin, package, now)
     return batches.Started()
+
+
+def retains_name(view: View, repository: str, name: str) -> bool:
+    """Whether a name outlasts the removal of its last release, because imports will add others.
+
+    A public name does not, because any user could take it meanwhile.
+    """
+    imported = view.get(ImportedPackage, repository, name)
+    return repository != PUBLIC and imported is not None and not imported.removed
 
 
 def _remaining_meta(view: View, package: Package, removed: Release) -> PackageMeta:

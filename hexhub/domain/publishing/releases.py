@@ -192,13 +192,20 @@ def revert(
         raise Invalid(
             {"name": "you cannot delete this package because other packages depend on it"}
         )
+    if repository != PUBLIC:
+        locks.require_free(tx, locks.package(repository, name))
+    delete_empty_package(tx, origin, package, now)
+
+
+def delete_empty_package(tx: Transaction, origin: Origin, package: Package, now: datetime) -> None:
+    """Delete a package after its last release, without reserving its name."""
+    repository, name = package.repository, package.name
     upstream_names.remember_deleted(tx, package, now)
     tx.delete(package)
     if repository == PUBLIC:
         cascade.cascade_package(tx, "revert_public", repository, name, now)
         batches.start(tx, origin, FreePublicName(name=name), now)
         return
-    locks.require_free(tx, locks.package(repository, name))
     cascade.cascade_package(tx, "revert_private", repository, name, now)
     if package.trusted_only:
         publishing_rules.set_trusted_only(tx, repository, name, True, now)

@@ -198,7 +198,8 @@ def read(value: object) -> Vulnerability:
     packages = [(one, name) for one in listed if (name := _package(one.get("package"), problems))]
     if len(packages) > PACKAGES_MAX:
         raise Malformed(f"{id}: more than {PACKAGES_MAX:,} affected packages")
-    affected = tuple(_affected(one, name, problems) for one, name in packages)
+    version_problems = [] if value.get("withdrawn") else problems  # its versions have no effect
+    affected = tuple(_affected(one, name, version_problems) for one, name in packages)
     rated = _highest_rating([value, *(one for one, _ in packages)], problems if packages else [])
     vector, score, rating = rated or (None, None, None)
     specific = next(iter(_objects([value.get("database_specific")])), {})

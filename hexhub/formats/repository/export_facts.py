@@ -42,6 +42,11 @@ class PackageFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     removed: bool = False
     releases: dict[str, ReleaseFact] = {}
 
+    @property
+    def is_published(self) -> bool:
+        """Whether the exporting hub still has a release in this repository."""
+        return any(each.state == "published" for each in self.releases.values())
+
     def of(self, version: str) -> ReleaseFact | None:
         """Return the state of a version."""
         return ReleaseFact(state="removed") if self.removed else self.releases.get(version)

@@ -33,7 +33,7 @@ routes = Routes(operator_pipeline)
 
 
 @routes.post("/package-export", allow=WRITE)
-@Spec(returns="{export: str, public_key: str, repositories: {'*': [str]}}")
+@Spec(returns="{export: str, public_key: str, repositories: {'*': [str]}, with_removals: [str]}")
 async def start(
     call: Call, *, repository: str | None, include_blocked: bool, previous: str | None
 ) -> object:
@@ -53,6 +53,7 @@ async def start(
         "export": id,
         "public_key": call.hub.keys.registry.public.pem,
         "repositories": await read_in_thread(store, package_export.package_names, repository),
+        "with_removals": await read_in_thread(store, package_export.repositories_with_removals),
     }
 
 

@@ -43,15 +43,19 @@ async def list_packages(call: Call, *, repository: Query[str | None]) -> StreamR
 
 
 @routes.get(PACKAGE, allow=READ)
-@Spec(returns=SUMMARY)
+@Spec(returns=(SUMMARY, "{retains_name: bool}"))
 async def show_package(call: Call) -> object:
-    """A package with its versions, owners and downloads."""
+    """A package with its versions, owners and downloads.
+
+    With `retains_name`, the removal of its last release does not reserve the name.
+    """
 
     def read(view: View) -> dict[str, object]:
         package = view.get(Package, call.path["repository"], call.path["name"])
         if package is None:
             raise NotFound
-        return _shown(view, package, call)
+        retains_name = removals.retains_name(view, package.repository, package.name)
+        return _shown(view, package, call) | {"retains_name": retains_name}
 
     return await time_slices.read_one(call.hub.store, read)
 

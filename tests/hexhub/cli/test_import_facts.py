@@ -145,3 +145,38 @@ async def test_facts_of_another_export_or_from_the_future_are_unverified(hubs):
     assert "correct the clocks" in await hubs.transfer(code=10)
     path.write_bytes(outdated)
     assert "from different exports" in await hubs.import_(code=10)
+
+
+async def test_the_fixed_release_arrives_after_the_hubs_only_release_is_removed(hubs):
+    await hubs.source.publish()
+    await hubs.source.post(
+        f"{ADMIN}/repos/acme/packages/core/releases/1.0.0/remove", {"reason": "Malware"}
+    )
+    (command,) = re.findall(r"package remove [^`]+", await hubs.transfer(hubs.only_web(), code=10))
+    assert "never" not in (await hubs.inside.node(*shlex.split(command), "--dry-run")).out
+    assert (await hubs.inside.node(*shlex.split(command), "--yes")).code == 0
+    assert "1 release imported" in await hubs.transfer()
+    assert await hubs.status() == 404
+    assert (await hubs.inside.mara.publish(package("core"), repository="acme")).status == 422
+
+
+async def test_a_new_directory_has_the_removals_of_a_deleted_organization(hubs):
+    await hubs.source.post(f"{ADMIN}/orgs/acme/remove", {"reason": "Malware"})
+    shutil.rmtree(hubs.source.folder)
+    assert "package remove acme/core" in await hubs.transfer(code=10)
+
+
+async def test_a_package_that_both_hubs_moved_is_no_difference(hubs):
+    for site, code in ((hubs.source, 10), (hubs.inside, 0)):
+        await site.node.hub.organization("beta", site.mara)
+        assert (await site.node("package", "move", "acme/core", "beta")).code == 0
+        await hubs.transfer(code=code)
+
+
+async def test_a_copy_into_an_earlier_one_may_retain_a_blocked_tarball(hubs, tmp_path):
+    copy = shutil.copytree(hubs.source.acme, tmp_path / "copy")
+    await hubs.source.publish()
+    await hubs.source.retire()
+    await hubs.source.export()
+    await hubs.import_(folder=shutil.copytree(hubs.source.acme, copy, dirs_exist_ok=True))
+    assert await hubs.status() == 403

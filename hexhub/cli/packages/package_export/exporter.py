@@ -60,7 +60,9 @@ def export_packages(
     populated = {name for name, packages in source.repositories.items() if packages}
     with open_directory(folder) as directory:
         directory.begin(source.id, previous)
-        selected = directory.repositories().union(locked if locks else populated)
+        selected = directory.repositories().union(
+            locked if locks else populated.union(source.with_removals)
+        )
         for name in [repository] if repository else sorted(selected):
             registry = directory.registry(name)
             # A deleted organization leaves an empty registry, whose facts name its removals.

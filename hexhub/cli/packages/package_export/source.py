@@ -58,6 +58,7 @@ class ExportSource:
         self.public_key: bytes = started["public_key"].encode()
         self.id: str = started["export"]
         self.repositories: dict[str, list[str]] = started["repositories"]
+        self.with_removals: list[str] = started.get("with_removals", [])
         self._options = options
         self._selected = repository
         self._key = signing_key.load_public_key(self.public_key)

@@ -184,3 +184,11 @@ async def test_an_import_warns_about_an_unexpected_effect(hub, step, warning):
         advisories.put_and_explain, OPERATOR, [osv.read(step[1])], hub.hub.now(), ""
     )
     assert warnings.get("GHSA-1", "").partition(":")[0] == warning
+
+
+async def test_a_record_for_another_repository_warns_about_the_earlier_one(hub):
+    await ratings(hub, admin("oak"))
+    _, warnings = await hub.hub.store.transact(
+        advisories.put_and_explain, OPERATOR, [osv.read(admin(FORK, day=2)[1])], hub.hub.now(), ""
+    )
+    assert "still applies to hexpm/oak" in warnings["GHSA-1"]
