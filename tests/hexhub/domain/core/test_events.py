@@ -98,6 +98,9 @@ def test_a_template_in_a_name_is_no_template() -> None:
 
 
 NOT_CHANGES = {
+    "approvals_results.conclude": "its caller records the decision",
+    "approvals_results.delete_unchanged": "the decision remains in the audit log",
+    "approvals_results.discard": "its caller records the upload",
     "batches.Apply": "each step writes its own records",
     "batches.delete_abandoned": "old rows",
     "batches.stage": "changes nothing yet",
