@@ -52,7 +52,7 @@ class Model:
             self.users[node] = await node.hub.user("mara", permissions=("api", "repositories"))
             await node.hub.organization("acme", self.users[node])
             await add_rules(node, *RULES, repository="acme")
-            await run(node, "package", "allow", FORK)
+            await run(node, "package", "allow", FORK, "--wins=upstream")
         for node in self.users:
             await add_rules(node, *RULES)
         await run(self.source, "mirror", "add", *map("@".join, self.published))
