@@ -42,7 +42,7 @@ from hexhub.errors import BadUpstreamResponse, Malformed, SignatureFailure
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope, registry
 from hexhub.formats.repository.registry_values import RegistryPackage, Versions
-from hexhub.mirror.client import response_info
+from hexhub.mirror.client import refusal_messages, response_info
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import (
@@ -150,6 +150,7 @@ class SourceClient:
     ) -> None:
         self._client = client
         self._patience_s = patience_s
+        self._refusal = ""
         self._announced_until = 0.0
         self._logins = {} if place.key else _netrc_logins()
         self._without_docs: dict[str, set[str]] = {}
@@ -185,7 +186,10 @@ class SourceClient:
         """Every package of the repository, verified with its key."""
         payload = await self._signed("names")
         if payload is None:
-            raise SourceUnavailable("there is no such repository, or the key may not read it")
+            reason = f" (the source reports: {self._refusal})" if self._refusal else ""
+            raise SourceUnavailable(
+                f"there is no such repository, or the key may not read it{reason}"
+            )
         names = registry.decode_names(payload)
         self._same(names.repository)
         return [entry.name for entry in names.packages]
@@ -349,6 +353,9 @@ class SourceClient:
                     if status == 200:
                         return status, await _read_body(response, size_max, gzipped=gzipped)
                     if status not in RETRY_STATUSES:
+                        self._refusal = refusal_messages.extract(
+                            status, response.headers, credential
+                        )
                         return status, b""
                     reason = f"HTTP {status} for {urlsplit(url).path}"
                     limited, delay_s = status == 429, _requested_delay_s(response)

@@ -10,6 +10,7 @@ from typing import TypeAlias
 from cluster import View
 from hexhub.domain.accounts import (
     continued_access,
+    job_publishers,
     organization_keys,
     organizations,
     scopes,
@@ -110,9 +111,14 @@ def job_repositories(actor: Actor) -> set[str]:
     return {(given.resource or "").partition("/")[0] for given in of_job(actor)}
 
 
-def is_publishing_job(actor: Actor) -> bool:
-    """Whether the credential is the key of a CI job that publishes a package."""
-    return actor.token is None and any(given.domain == "publish" for given in of_job(actor))
+def is_package_job(actor: Actor) -> bool:
+    """Whether the credential is the key of a package's CI job, even one that can only fetch."""
+    is_fetch_only = any(
+        grant.fetch_only_reason and not grant.package.startswith(job_publishers.PROJECT)
+        for grant in actor.job
+    )
+    publishes = any(given.domain == "publish" for given in of_job(actor))
+    return actor.token is None and (publishes or is_fetch_only)
 
 
 def may_delegate(actor: Actor, given: Permission, organization: str | None) -> bool:

@@ -123,7 +123,7 @@ def _revokes_own_key(call: Call) -> bool:
 def _is_limited_read(call: Call) -> bool:
     """Whether a credential without `api:read` requests one of the few routes open to it."""
     actor, pattern = call.actor, call.route.pattern
-    if permissions.is_publishing_job(actor) or permissions.allows(actor, "releases"):
+    if permissions.is_package_job(actor) or permissions.allows(actor, "releases"):
         return access.PUBLISHER_READS.fullmatch(pattern) is not None
     return permissions.is_restricted(actor) and access.PACKAGE_READS.fullmatch(pattern) is not None
 

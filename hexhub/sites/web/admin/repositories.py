@@ -109,6 +109,7 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
             raise NotFound(f"Package {name[:100]} was not found in {repository[:100]}.")
         found = owners.all_of(view, package)
         allowed = view.get(AllowedName, name, repository)
+        retains_name = removals.retains_name(view, repository, name)
         public = (
             repository == PUBLIC
             or view.get(Membership, repository, call.actor.name or "") is not None
@@ -124,6 +125,7 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
         ],
         owners=found,
         allowed=allowed,
+        retains_name=retains_name,
         errors=errors,
         address=package_paths.package_path(repository, name) if public else None,
         size=sum(release.size for release in releases),

@@ -79,3 +79,15 @@ async def test_workload_identity_gets_only_the_repository_scope(hub, ci):
     refused = await exchange(hub, token, "package:acme/core")
     assert "event_name=issue_comment" in refused.value["error_description"]
     assert (await exchange(hub, token, "repository:acme")).status == 200
+
+
+async def test_a_fetch_only_job_reads_packages_and_checks_lock_files(mara, ci):
+    await mara.publish(package("core"), repository="acme")
+    await mara.publish(package("open"))
+    job = await ci.key(event_name="merge_group")
+    for path in ("/api/repos/acme/packages/core", "/api/packages/open"):
+        assert (await job.get(path)).status == 200
+    assert (
+        await job.post("/api/check?fail=low", data=mix_lock({"acme/core": "1.0.0"}))
+    ).status == 200
+    assert (await job.get("/api/repos/acme/staged")).value == []
