@@ -136,7 +136,7 @@ def measure(cases: Sequence[tuple[Project, int]], servers: Sequence[Server], pau
     }
     rows: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
     due: dict[Project, float] = {}
-    for columns in (states["uncached"] | {direct.label: direct}, states["cached"]):
+    for columns in (states["uncached"], states["cached"] | {direct.label: direct}):
         for project, delay_ms in cases:
             time.sleep(max(0, due.get(project, 0) - time.monotonic()))
             row = rows[
