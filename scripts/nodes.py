@@ -275,8 +275,12 @@ def status(*, as_json: bool) -> int:
         (node, "stopped", {}) for node in _stopped_members([cluster for _, _, cluster in found])
     ]
     found.sort(key=lambda row: row[0].name)
+    # Scripts rely on a process ID in each row, and on exit code 0 after a clean stop.
+    registered = [row for row in found if row[0].pid]
     if as_json:
-        shown = [cluster | asdict(node) | {"health": health} for node, health, cluster in found]
+        shown = [
+            cluster | asdict(node) | {"health": health} for node, health, cluster in registered
+        ]
         print(json.dumps(shown, indent=2))
     elif not found:
         print("no node runs from this checkout")
@@ -292,7 +296,7 @@ def status(*, as_json: bool) -> int:
                 print(f"{'':<16} no link with the node at {address}: {why}")
     if not found:
         return 3
-    return 0 if all(health == "healthy" for _, health, _ in found) else 1
+    return 0 if all(health == "healthy" for _, health, _ in registered) else 1
 
 
 def _stopped_members(clusters: list[dict[str, Any]]) -> list[RunningNode]:

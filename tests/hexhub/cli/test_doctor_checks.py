@@ -211,7 +211,7 @@ def test_every_name_in_the_settings_is_looked_up(tmp_path: Path) -> None:
         tmp_path,
         HEXHUB_URL="http://localhost:4000",
         DOCS_HOST="docs.invalid",
-        CLUSTER_NODES="a@127.0.0.1:5000,b@hub2.invalid",
+        CLUSTER_NODES="a@127.0.0.1:5000,b@hub2.invalid,c@[::1]:5000",
         CLUSTER_DNS_HOSTNAME="members.invalid",
     )
     levels = {each.message.split()[0]: each.level for each in checks_network.check_dns(config)}
@@ -220,6 +220,7 @@ def test_every_name_in_the_settings_is_looked_up(tmp_path: Path) -> None:
         "docs.invalid": "bad",
         "members.invalid": "bad",
         "127.0.0.1": "ok",
+        "::1": "ok",
         "hub2.invalid": "bad",
     }
 
