@@ -38,7 +38,7 @@ def check_dns(config: Config) -> Iterator[Finding]:
     if config.cluster_dns_hostname:
         names[config.cluster_dns_hostname] = "of CLUSTER_DNS_HOSTNAME"
     for member in config.cluster_nodes:
-        names[member.partition("@")[2].partition(":")[0]] = "in CLUSTER_NODES"
+        names[urlsplit(f"//{member}").hostname or ""] = "in CLUSTER_NODES or CLUSTER_JOIN"
     for host, whence in names.items():
         try:
             addresses = {item[4][0] for item in socket.getaddrinfo(host, None)}
