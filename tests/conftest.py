@@ -1,4 +1,4 @@
-"""How long a test may take, what all of them share, and what the output says at its end."""
+"""Timeouts, shared setup and the terminal summary for all tests."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The syntax of IRIs for `jsonschema`, which asks the package rfc3987-syntax for it.
+"""IRI validation for `jsonschema`, which uses the package rfc3987-syntax.
 
-That package compiles 40 grammars when it is imported, which takes longer than all other imports of
-the tests together. Here the one that is needed is compiled when something is checked.
+That package compiles 40 grammars on import, which takes longer than all other test imports
+together. This module compiles only the required grammar, on first use.
 """
 
 from __future__ import annotations

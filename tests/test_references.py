@@ -1,4 +1,4 @@
-"""What code and pages refer to exists: files of docs/, and headings in them."""
+"""The files and headings that code and documentation refer to exist."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_links_of_a_page_resolve(page: Path) -> None:
     assert missing(targets) == []
 
 
-def test_blocks_say_what_they_are() -> None:
+def test_every_code_block_declares_its_language() -> None:
     """Lines for a shell are run by tests, which find them by the name `sh`."""
     assert [
         f"{page.relative_to(ROOT)}: {block.splitlines()[1]}"
@@ -81,7 +81,7 @@ def test_blocks_say_what_they_are() -> None:
     ] == []
 
 
-def test_nothing_refers_to_a_document_that_is_not_here() -> None:
+def test_no_file_refers_to_a_document_outside_the_repository() -> None:
     assert [
         f"{file.relative_to(ROOT)}: {match[0]}"
         for file in tracked(*SOURCE, "*.md")
@@ -89,7 +89,7 @@ def test_nothing_refers_to_a_document_that_is_not_here() -> None:
     ] == []
 
 
-def test_codes_of_faults_are_in_the_table() -> None:
+def test_every_cited_pysyncobj_fault_code_is_documented() -> None:
     design = (ROOT / "cluster/DESIGN.md").read_text("utf-8").partition("## Faults of PySyncObj")[2]
     known = set(
         re.findall(r"\b[CHLMS]\d+\b", " ".join(re.findall(r"^\| ([^|]+) \|", design, re.M)))

@@ -39,7 +39,7 @@ async def check(folder, size, chosen, routes):
     ],
 )
 @pytest.mark.timeout(3600)  # CPU-bound: over 15 minutes on a slow machine
-async def test_data_routes(tmp_path, size):
+async def test_data_routes_use_bounded_transactions_on_an_aged_hub(tmp_path, size):
     await check(tmp_path, size, scenarios.DATA, required_routes() - maintenance_routes())
 
 
@@ -51,7 +51,7 @@ async def test_data_routes(tmp_path, size):
         pytest.param(aged.LARGE, marks=pytest.mark.long, id="large"),
     ],
 )
-async def test_maintenance_routes(tmp_path, size):
+async def test_maintenance_routes_use_bounded_transactions_on_an_aged_hub(tmp_path, size):
     programs.require("minio")
     await check(tmp_path, size, scenarios.MAINTENANCE, maintenance_routes() | required_commands())
 

@@ -1,1 +1,1 @@
-"""Tests of the tools that make and measure load."""
+"""Tests of the load generators and benchmarks."""

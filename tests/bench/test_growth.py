@@ -17,7 +17,7 @@ from bench.meter import Cost
         (LINEAR, "413", ["fails: 413"]),
     ],
 )
-def test_limits(limit, large, problems):
+def test_growth_above_a_limit_is_reported(limit, large, problems):
     assert growth.problems(Row("subject", "name", limit, print), Cost(1, 0), large) == problems
 
 

@@ -1,4 +1,4 @@
-"""A hub that is made for measurements: its size is what was asked for, and its shape that of hex.pm."""
+"""The generated benchmark hub has the requested size, and a shape like hex.pm's."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Durations count each time once, in the first bound that it does not pass."""
+"""Duration histograms and durable renames."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from cluster import files
 from cluster.files import Durations
 
 
-def test_each_time_is_counted_in_the_first_bound_that_holds_it() -> None:
+def test_each_duration_is_counted_in_one_histogram_bucket() -> None:
     durations = Durations()
     for seconds in (0.0, 0.0005, 0.0006, 2.5, 2.6, 100.0):
         durations.add(seconds)

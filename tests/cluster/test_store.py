@@ -1,4 +1,4 @@
-"""Proposals that are refused, lost, answered wrongly or sent twice."""
+"""Proposals that are rejected, lost, duplicated or receive the wrong response."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(store_module, "ATTEMPT_SECONDS", 0.1)
 
 
-async def test_a_write_whose_answer_was_lost_is_sent_again_and_applied_once(node: Node) -> None:
+async def test_a_write_whose_response_was_lost_is_sent_again_and_applied_once(node: Node) -> None:
     link = LosesTheFirstAnswer(node)
     assert await node.store.transact(increment, "c") == 1
     assert len(link.sent) == 2
@@ -110,7 +110,7 @@ async def test_a_write_whose_answer_was_lost_is_sent_again_and_applied_once(node
         assert view.get(Counter, "c") == Counter(name="c", value=1)
 
 
-async def test_the_answer_to_another_request_acknowledges_nothing(node: Node) -> None:
+async def test_a_response_to_another_request_does_not_acknowledge_a_write(node: Node) -> None:
     link = AnswersForAnother(node)
     await node.store.transact(put, Note(shelf="a", title="t"))
     assert len(link.sent) == 2
@@ -135,21 +135,21 @@ async def test_a_proposal_is_applied_once_across_a_restart(open_node: OpenNode) 
 
 
 @pytest.mark.usefixtures("hurry")
-async def test_without_a_leader_the_write_is_surely_not_applied(node: Node) -> None:
+async def test_a_write_without_a_leader_raises_no_leader(node: Node) -> None:
     NeverLeads(node)
     with pytest.raises(NoLeader):
         await node.store.transact(put, Note(shelf="a", title="t"))
 
 
 @pytest.mark.usefixtures("hurry")
-async def test_without_an_answer_the_outcome_is_unknown(node: Node) -> None:
+async def test_a_write_without_a_response_raises_outcome_unknown(node: Node) -> None:
     NeverAnswers(node)
     with pytest.raises(OutcomeUnknown):
         await node.store.transact(put, Note(shelf="a", title="t"))
 
 
 @pytest.mark.usefixtures("hurry")
-async def test_a_full_disk_after_an_unanswered_attempt_is_not_called_certain(
+async def test_a_full_disk_after_an_unanswered_attempt_raises_outcome_unknown(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     NeverAnswers(node)
@@ -256,13 +256,15 @@ async def test_check_writes_inspects_and_rejects_changed_rows(node: Node, method
     assert seen == [(None, 1), (1, -1), (1, None)]
 
 
-async def test_work_that_always_loses_ends_in_a_conflict(node: Node) -> None:
+async def test_a_transaction_that_conflicts_on_every_attempt_raises_conflict(node: Node) -> None:
     AlwaysFirst(node)
     with pytest.raises(Conflict, match="increment"):
         await node.store.transact(increment, "c")
 
 
-async def test_a_full_queue_refuses_at_once(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_full_write_queue_raises_overloaded(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(store_module, "QUEUE_ITEMS_MAX", 4)
     results = await asyncio.gather(
         *(node.store.transact(put, Note(shelf="a", title=str(i))) for i in range(10)),
@@ -274,7 +276,7 @@ async def test_a_full_queue_refuses_at_once(node: Node, monkeypatch: pytest.Monk
         assert view.count(Note) == 4
 
 
-async def test_many_writes_share_an_entry(node: Node) -> None:
+async def test_concurrent_writes_are_batched_into_few_log_entries(node: Node) -> None:
     link = Link(node)
     await asyncio.gather(
         *(node.store.transact(put, Note(shelf="a", title=str(i))) for i in range(300))
@@ -284,7 +286,7 @@ async def test_many_writes_share_an_entry(node: Node) -> None:
         assert view.count(Note) == 300
 
 
-async def test_an_entry_is_no_longer_than_a_batch_may_be(node: Node) -> None:
+async def test_a_log_entry_respects_the_batch_size_limit(node: Node) -> None:
     link = Link(node)
     await asyncio.gather(
         *(
@@ -296,7 +298,7 @@ async def test_an_entry_is_no_longer_than_a_batch_may_be(node: Node) -> None:
     assert len(link.sent) >= 4
 
 
-async def test_a_disk_without_room_refuses_writes_and_serves_reads(
+async def test_a_full_disk_rejects_writes_and_serves_reads(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(node.store, "_room", node.settings.takes_writes)  # looked at each time

@@ -1,4 +1,4 @@
-"""Keys sort part by part, declarations are checked where they are made."""
+"""Key encoding and the validation of table declarations."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ def test_packed_keys_sort_as_their_parts_do(a: tuple[str, ...], b: tuple[str, ..
 
 
 @given(parts)
-def test_a_packed_key_gives_its_parts_back(key: tuple[str, ...]) -> None:
+def test_packed_keys_round_trip(key: tuple[str, ...]) -> None:
     assert unpack(pack(key)) == key
 
 
 @given(parts, parts)
-def test_the_keys_under_a_prefix_are_those_before_its_end(
+def test_a_prefix_range_contains_exactly_the_keys_with_that_prefix(
     prefix: tuple[str, ...], key: tuple[str, ...]
 ) -> None:
     inside = pack(prefix) <= pack(key) < after(pack(prefix))
@@ -31,7 +31,7 @@ def test_the_keys_under_a_prefix_are_those_before_its_end(
 
 
 @given(parts, parts)
-def test_every_key_that_goes_on_from_a_prefix_is_inside(
+def test_every_extension_of_a_prefix_is_in_its_range(
     prefix: tuple[str, ...], rest: tuple[str, ...]
 ) -> None:
     assert pack(prefix) <= pack(prefix + rest) < after(pack(prefix))
@@ -49,7 +49,7 @@ def test_a_key_longer_than_lmdb_allows_is_refused() -> None:
         check_key_length(b"k" * 512)
 
 
-def test_a_declaration_that_cannot_work_is_refused() -> None:
+def test_an_invalid_table_or_migration_declaration_is_rejected() -> None:
     class Row(Record, kw_only=True):
         name: str
 

@@ -1,4 +1,4 @@
-"""What a view shows, what a transaction may rely on, and when it is heard of."""
+"""Views, transaction conflicts, side effects and change notifications."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from cluster import Change, KeyInvalid, Node, TooLarge, Transaction
 from tests.cluster.tables import Book, Counter, Note, increment, put
 
 
-async def test_a_row_is_there_when_the_write_returns(node: Node) -> None:
+async def test_a_row_is_readable_when_its_write_returns(node: Node) -> None:
     await node.store.transact(put, Note(shelf="a", title="t", text="hello"))
     with node.store.view() as view:
         assert view.get(Note, "a", "t") == Note(shelf="a", title="t", text="hello")
@@ -22,7 +22,7 @@ async def test_a_row_is_there_when_the_write_returns(node: Node) -> None:
         assert view.applied == node.store.applied
 
 
-async def test_a_scan_follows_the_key_and_its_leading_parts(node: Node) -> None:
+async def test_a_scan_is_ordered_by_key_and_filtered_by_prefix(node: Node) -> None:
     def fill(tx: Transaction) -> None:
         for shelf in ("a", "ab", "b"):
             for title in ("1", "2", "3"):
@@ -45,7 +45,7 @@ async def test_a_scan_follows_the_key_and_its_leading_parts(node: Node) -> None:
         assert not list(view.scan(Note, "b", after=("c",)))
 
 
-async def test_an_index_lists_by_its_attributes_and_leaves_out_none(node: Node) -> None:
+async def test_an_index_orders_rows_and_omits_null_values(node: Node) -> None:
     def fill(tx: Transaction) -> None:
         tx.put(Note(shelf="x", title="2", author="ann"))
         tx.put(Note(shelf="y", title="1", author="ann"))
@@ -135,7 +135,7 @@ async def test_a_row_may_be_deleted_while_it_is_scanned(node: Node) -> None:
         assert view.count(Note) == 0
 
 
-async def test_an_error_in_the_work_writes_nothing_and_passes_on(node: Node) -> None:
+async def test_an_exception_aborts_the_transaction_and_propagates(node: Node) -> None:
     def work(tx: Transaction) -> None:
         tx.put(Note(shelf="a", title="t"))
         raise LookupError("no")
@@ -178,7 +178,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("what", READS)
-async def test_work_runs_again_when_what_it_read_has_changed(node: Node, what: str) -> None:
+async def test_a_transaction_is_retried_when_its_read_set_changes(node: Node, what: str) -> None:
     for change in CHANGES[what]:
         await node.store.transact(put, Note(shelf="s", title="m", author="ann"))
         runs = await _race(node, READS[what], change)
@@ -186,7 +186,7 @@ async def test_work_runs_again_when_what_it_read_has_changed(node: Node, what: s
         await node.store.transact(lambda tx, row: tx.delete(row), change)
 
 
-async def test_work_runs_again_when_a_row_it_listed_is_gone(node: Node) -> None:
+async def test_a_transaction_is_retried_when_a_scanned_row_is_deleted(node: Node) -> None:
     await node.store.transact(put, Note(shelf="s", title="m", author="ann"))
     for read in (READS["a whole range"], READS["an index"]):
         await node.store.transact(put, Note(shelf="s", title="q", author="ann"))
@@ -194,12 +194,12 @@ async def test_work_runs_again_when_a_row_it_listed_is_gone(node: Node) -> None:
 
 
 @pytest.mark.parametrize("what", READS)
-async def test_a_change_elsewhere_is_no_conflict(node: Node, what: str) -> None:
+async def test_a_change_outside_the_read_set_causes_no_conflict(node: Node, what: str) -> None:
     await node.store.transact(put, Note(shelf="s", title="m", author="ann"))
     assert await _race(node, READS[what], Note(shelf="t", title="m", author="bob")) == 1
 
 
-async def test_a_scan_that_stops_early_only_relies_on_what_it_saw(node: Node) -> None:
+async def test_a_partial_scan_conflicts_only_within_the_range_it_read(node: Node) -> None:
     for title in ("a", "b", "c"):
         await node.store.transact(put, Note(shelf="s", title=title))
     first = lambda tx: next(tx.scan(Note, "s"))  # noqa: E731
@@ -230,7 +230,7 @@ async def _race(node: Node, read: object, change: Note | None) -> int:
     return runs
 
 
-async def test_a_change_is_told_before_the_write_returns(node: Node) -> None:
+async def test_subscribers_are_notified_before_the_write_returns(node: Node) -> None:
     heard: list[Change] = []
     node.store.subscribe(heard.append)
     await node.store.transact(put, Note(shelf="a", title="t"))
@@ -239,7 +239,7 @@ async def test_a_change_is_told_before_the_write_returns(node: Node) -> None:
     assert [change.keys for change in heard[1:]] == [((Note, ("a", "t")),)]
 
 
-async def test_one_who_wants_to_know_at_once_is_told_where_a_change_is_applied(node: Node) -> None:
+async def test_an_immediate_subscriber_runs_first_on_the_apply_thread(node: Node) -> None:
     order: list[tuple[str, bool]] = []
 
     def told(word: str) -> None:
@@ -253,7 +253,7 @@ async def test_one_who_wants_to_know_at_once_is_told_where_a_change_is_applied(n
     assert order == [("at once", False), ("then", True)]
 
 
-async def test_a_subscriber_that_fails_does_not_silence_the_others(
+async def test_a_failing_subscriber_does_not_block_other_subscribers(
     node: Node, caplog: pytest.LogCaptureFixture
 ) -> None:
     heard: list[Change] = []
@@ -269,7 +269,7 @@ async def test_a_subscriber_that_fails_does_not_silence_the_others(
 
 
 @pytest.mark.parametrize("title", ["a\x00b", "\ud800", "x" * 600])
-async def test_a_key_no_row_can_have_is_not_found_and_not_written(node: Node, title: str) -> None:
+async def test_an_invalid_key_is_not_found_and_cannot_be_written(node: Node, title: str) -> None:
     with pytest.raises(KeyInvalid):
         await node.store.transact(put, Note(shelf="a", title=title))
     with node.store.view() as view:
@@ -331,11 +331,11 @@ async def test_size_is_a_close_upper_bound_of_the_proposal(node: Node, seed: int
         assert proposed[-1] <= size <= proposed[-1] * 1.25
 
 
-async def test_a_barrier_returns_on_a_node_that_leads(node: Node) -> None:
+async def test_a_barrier_returns_on_the_leader(node: Node) -> None:
     await node.store.barrier()
 
 
-async def test_an_effect_comes_before_the_rows_and_once_however_often_work_runs(node: Node) -> None:
+async def test_a_side_effect_runs_once_before_the_commit_despite_retries(node: Node) -> None:
     effects: list[int] = []
     runs: list[int] = []
 
@@ -352,7 +352,9 @@ async def test_an_effect_comes_before_the_rows_and_once_however_often_work_runs(
     assert (effects, len(runs)) == ([1], 2)
 
 
-async def test_what_work_refuses_has_no_effect_and_what_fails_writes_nothing(node: Node) -> None:
+async def test_a_rejected_transaction_skips_its_effect_and_a_failed_effect_aborts_it(
+    node: Node,
+) -> None:
     effects: list[str] = []
 
     async def effect() -> None:
@@ -372,14 +374,14 @@ async def test_what_work_refuses_has_no_effect_and_what_fails_writes_nothing(nod
         assert view.get(Note, "a", "t") is None
 
 
-async def test_the_keyword_arguments_of_work_are_its_own(node: Node) -> None:
+async def test_transact_forwards_all_keyword_arguments(node: Node) -> None:
     def work(tx: Transaction, *, work: str, deadline: str) -> str:
         return work + deadline
 
     assert await node.store.transact(work, work="a", deadline="b") == "ab"
 
 
-async def test_work_runs_again_with_what_its_effect_found_out(node: Node) -> None:
+async def test_a_transaction_reruns_when_its_side_effect_requests_it(node: Node) -> None:
     told = ["before"]
 
     async def effect() -> bool:

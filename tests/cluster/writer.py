@@ -1,7 +1,7 @@
-"""A process that writes until it is killed: `python -m tests.cluster.writer DIRECTORY [CRASH]`.
+"""Writes until it is killed: `python -m tests.cluster.writer DIRECTORY [CRASH]`.
 
-Each writer adds rows w/0, w/1, … and counts them in a counter, in one transaction; what was
-acknowledged goes to standard output, one line each. CRASH names a place to die at.
+Each writer adds the rows w/0, w/1, … and increments a counter in the same transaction. It prints
+one line for each acknowledged write. CRASH names a crash point.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""What is deployed beside the code: images, manifests, generated files."""
+"""Tests of images, manifests and generated configuration files."""

@@ -1,4 +1,4 @@
-"""The Helm chart: what it makes fits Kubernetes, the released names, and the plain manifests."""
+"""The Helm chart renders valid manifests that match the released names and the plain manifests."""
 
 from __future__ import annotations
 
@@ -189,7 +189,7 @@ def test_a_secret_is_generated_and_retained() -> None:
     assert volumes[0]["secret"]["secretName"] == "vault"
 
 
-def test_values_for_other_platforms() -> None:
+def test_platform_values_override_the_security_context_and_monitoring() -> None:
     made = objects(SETS["another platform"])
     pod = made["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
     assert not {"runAsUser", "runAsGroup"} & pod["securityContext"].keys()

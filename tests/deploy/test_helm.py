@@ -63,7 +63,7 @@ def pod(objects):
     return objects["StatefulSet", "hexhub"]["spec"]["template"]
 
 
-def test_lint(run):
+def test_the_chart_passes_strict_helm_lint(run):
     assert "0 chart(s) failed" in run("helm", "lint", "--strict", CHART)
 
 
@@ -120,7 +120,7 @@ def test_egress_covers_urls_in_the_hub_file(render):
     assert egress(render(values)) - egress(render("{}")) == {8065, 8443}
 
 
-def test_service_account_and_extra_volumes(render):
+def test_the_pod_uses_the_configured_service_account_and_extra_volumes(render):
     values = SETS["a service account and volumes"]
     objects = render(json.dumps(values))
     spec = pod(objects)["spec"]

@@ -1,4 +1,4 @@
-"""The image and the compose file: what the Dockerfile says, tried here as far as no engine is needed."""
+"""Checks of the Dockerfile and the Compose file that need no container engine."""
 
 from __future__ import annotations
 

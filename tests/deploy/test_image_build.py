@@ -1,4 +1,4 @@
-"""The image is really built and run, on a base that is made here: no registry of images is asked.
+"""Builds and runs the image on a locally built base, without an image registry.
 
 Debian's own Python stands in for the official image. Needs root, buildah and mmdebstrap; the `long`
 test also needs podman and runc.

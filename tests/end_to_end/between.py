@@ -1,4 +1,4 @@
-"""What stands between a real mirror and its real upstream: it passes on, holds back, adds files."""
+"""A proxy between a real mirror and its upstream that forwards, delays or adds files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A clean machine for the lines of the README: a checkout, a project, a home, and nothing inherited."""
+"""An isolated checkout, project and home directory for the README's commands."""
 
 from __future__ import annotations
 

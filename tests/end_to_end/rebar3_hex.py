@@ -1,6 +1,6 @@
-"""rebar3's publishing plugin, replayed: the requests it sends, byte for byte as httpc sends them.
+"""Replays the requests of rebar3's publishing plugin, byte for byte as httpc sends them.
 
-The plugin is in no distribution's rebar3, so its calls are made here.
+No distribution's rebar3 includes the plugin.
 """
 
 from __future__ import annotations

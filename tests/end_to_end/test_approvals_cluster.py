@@ -1,4 +1,4 @@
-"""A release that waits for approval on three nodes: on none before it, on each when the answer comes."""
+"""A staged release is hidden on all three nodes, and visible on each once it is approved."""
 
 from __future__ import annotations
 

@@ -306,7 +306,7 @@ def select(hub, role):
 
 @pytest.mark.parametrize("role", ["leader", "follower"])
 @pytest.mark.parametrize(("work", "mode"), FAULTS)
-def test_one_broken_member(hub, work, mode, role):
+def test_one_broken_member_is_avoided_and_reported(hub, work, mode, role):
     node, leader = select(hub, role), hub.members.leader
     others, is_essential = hub.members.others(node), work in ("write", "storage")
     expected = {(node.name, work): work != "cluster_port"}
@@ -344,7 +344,7 @@ def test_one_broken_member(hub, work, mode, role):
 
 
 @pytest.mark.parametrize("role", ["leader", "follower"])
-def test_a_partitioned_member(hub, role):
+def test_a_partitioned_member_is_avoided_and_reported(hub, role):
     node = select(hub, role)
     others = hub.members.others(node)
     with hub.broken([node], "partition", "hang"):
@@ -356,7 +356,7 @@ def test_a_partitioned_member(hub, role):
 
 
 @pytest.mark.parametrize(("work", "mode"), FAULTS)
-def test_all_members_broken(hub, work, mode):
+def test_cached_reads_continue_when_all_members_are_broken(hub, work, mode):
     term, has_quorum = state(hub.nodes[0])["term"], work != "cluster_port"
 
     def assert_nothing_moves():

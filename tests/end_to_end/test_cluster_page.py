@@ -1,4 +1,4 @@
-"""The lines of docs/operations/cluster.md as they stand there, in a network of their own."""
+"""Runs the commands of docs/operations/cluster.md verbatim in a private network."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def _are_together(machine: Machine) -> bool:
     return [len(node.get("members", [])) for node in nodes] == [3, 3, 3]
 
 
-def test_three_fresh_nodes_on_one_machine(checkout: Machine) -> None:
+def test_three_fresh_nodes_form_a_cluster_on_one_machine(checkout: Machine) -> None:
     *start, status = ON_ONE_MACHINE.splitlines()
     checkout.run("\n".join(start))
     until(lambda: _are_together(checkout), "a cluster")
@@ -53,7 +53,7 @@ def _knows_all(machine: Machine) -> bool:
     return output.code == 0 and len(json.loads(output.stdout)["members"]) == 3
 
 
-def test_three_fresh_nodes_on_three_machines(tmp_path: Path) -> None:
+def test_three_fresh_nodes_form_a_cluster_on_three_machines(tmp_path: Path) -> None:
     """All on the loopback device, which has the addresses of the page."""
     secret = tmp_path / "secret"
     secret.write_text("s" * 44)

@@ -38,7 +38,7 @@ def check(machine, command, *messages):
         assert f"`{message}`" in PAGE
 
 
-def test_fetch_errors(node, target, machine):
+def test_mix_prints_the_documented_fetch_errors(node, target, machine):
     machine.directory = write_project(
         machine.directory, "my_app", "0.1.0", f"[{render('mix-dependency', target)}]"
     )
@@ -71,7 +71,7 @@ def test_a_failed_repository_setup_is_repaired_by_repeating_it(node, target, mac
     assert node.url in machine.run(f"{add} && mix hex.repo list")
 
 
-def test_publish_errors(node, mara, target, machine):
+def test_mix_prints_the_documented_publish_errors(node, mara, target, machine):
     machine.directory = write_project(machine.directory, "my_package", "1.0.0")
     publish = render("mix-publish", target)
     for key, message in (

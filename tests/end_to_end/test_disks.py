@@ -1,4 +1,4 @@
-"""A disk that is full, or takes no writes any more: reads go on, writes say why, and come back."""
+"""A node with a full or read-only disk serves reads, rejects writes, and recovers."""
 
 from __future__ import annotations
 

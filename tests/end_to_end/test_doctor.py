@@ -1,4 +1,4 @@
-"""`hexhub doctor` on a healthy and on an ill node, its script for developers, and completion."""
+"""`hexhub doctor` on healthy and faulty nodes, its client script, and shell completion."""
 
 from __future__ import annotations
 

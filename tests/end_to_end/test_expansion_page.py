@@ -142,7 +142,7 @@ def test_saved_settings_can_be_installed_manually(machines, shared, tmp_path):
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])
-def test_a_restore_on_any_machine_after_the_empty_ones_have_started(machines, number):
+def test_a_restore_on_any_machine_forms_one_hub_with_the_empty_ones(machines, number):
     restored = machines[number - 1]
     fingerprint = restored.run("hexhub public-key --fingerprint").stdout
     restored.run("hexhub backup run")

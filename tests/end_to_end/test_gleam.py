@@ -1,7 +1,7 @@
-"""Gleam with a node that hex.pm's name leads to, in a network of its own.
+"""Gleam against a node that stands in for hex.pm, in a private network.
 
-Gleam has hex.pm's public key built in. A copy of the program with the node's key in its place, which
-is as long, fetches what was published here; the program itself refuses it.
+Gleam has hex.pm's public key built in, and rejects the node's registry. A copy of the program,
+patched with the node's key of the same length, fetches from it.
 """
 
 from __future__ import annotations

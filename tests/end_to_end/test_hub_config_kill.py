@@ -1,4 +1,4 @@
-"""kill -9 while a large set-up is applied: the old one is there afterwards, or the new one."""
+"""SIGKILL during a large apply leaves either the old or the new configuration."""
 
 from __future__ import annotations
 

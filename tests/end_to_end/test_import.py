@@ -1,4 +1,4 @@
-"""`hexhub import`: everything arrives byte for byte, what is wrong is named, a second run adds nothing."""
+"""`hexhub import` copies files unchanged, reports invalid ones, and is idempotent."""
 
 from __future__ import annotations
 

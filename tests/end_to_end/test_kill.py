@@ -1,4 +1,4 @@
-"""kill -9 while several publish: what was acknowledged is there, whole, once; the rest is not there at all."""
+"""SIGKILL during concurrent publishes loses no acknowledged release, and leaves no partial one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Logs of a real node: one JSON object a line, and no secret, whatever a client or a setting held."""
+"""A real node logs one JSON object per line, and no secrets."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A team behind a mirror: rebar3, mix and the command line, with the upstream there, gone, and never.
+"""rebar3, mix and the CLI against a mirror whose upstream is available, stopped or absent.
 
-Two real nodes: one plays the upstream, with a key of its own; the other one mirrors it. Tests stand
-in the order of a life: cold, warm, carried away, and in the end without the upstream.
+One real node is the upstream, with its own key, and another mirrors it. The tests run in order:
+cold cache, warm cache, export, and finally without the upstream.
 """
 
 from __future__ import annotations

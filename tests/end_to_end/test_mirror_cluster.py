@@ -1,4 +1,4 @@
-"""A mirror of three nodes: one request to the upstream for all of them, and no node that matters."""
+"""Three mirror nodes share upstream requests, and tolerate the loss of any node."""
 
 from __future__ import annotations
 

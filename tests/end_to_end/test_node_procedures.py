@@ -109,7 +109,7 @@ def site(tmp_path):
         yield Site(tmp_path, stack)
 
 
-def test_add_nodes(site):
+def test_the_documented_commands_add_nodes(site):
     second = site.start("hub2", site.command("cluster.md", "Add nodes", "serve --join"))
     Members([site.first, second]).wait_until_healthy()
     third = site.start("hub3")
@@ -117,7 +117,7 @@ def test_add_nodes(site):
     site.assert_one_hub([site.first, second, third])
 
 
-def test_replace_a_voter(site):
+def test_the_documented_commands_replace_a_voter(site):
     """The old node is the leader."""
     old, *others = site.grow_to_three()
     new = site.start("hub4")
@@ -128,7 +128,7 @@ def test_replace_a_voter(site):
     site.assert_one_hub([*others, new])
 
 
-def test_replace_a_dead_node(site):
+def test_the_documented_commands_replace_a_dead_node(site):
     first, dead, third = site.grow_to_three()
     dead.kill()
     remove, serve, wait = (
@@ -142,7 +142,7 @@ def test_replace_a_dead_node(site):
     site.assert_one_hub([first, third, new])
 
 
-def test_restore_an_intact_cluster(site):
+def test_the_documented_commands_restore_an_intact_cluster(site):
     nodes = first, *others = site.grow_to_three()
     first.command(*site.command("backup.md", "Create a backup", "backup create"))
     first.must_publish(package("mistake"), site.key)

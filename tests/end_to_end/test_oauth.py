@@ -1,4 +1,4 @@
-"""Clients sign in by OAuth: mix by its device flow, Gleam and an exchanged key by their requests."""
+"""OAuth sign-in with mix's device flow, Gleam's requests and key exchange."""
 
 from __future__ import annotations
 
@@ -114,10 +114,10 @@ def shown_address(process: subprocess.Popen[str]) -> str:
 
 @pytest.mark.mix
 class TestMix:
-    def test_it_knows_who_is_signed_in(self, signed_in: Mix, tmp_path: Path) -> None:
+    def test_whoami_prints_the_signed_in_user(self, signed_in: Mix, tmp_path: Path) -> None:
         assert signed_in.run(tmp_path, "hex.user", "whoami").strip() == "mara"
 
-    def test_it_publishes_with_one_code_for_package_and_docs(
+    def test_one_otp_publishes_the_package_and_its_docs(
         self, node: RunningNode, signed_in: Mix, account: Account, tmp_path: Path
     ) -> None:
         project = write_project(tmp_path, "acorn", "1.0.0")
@@ -126,7 +126,7 @@ class TestMix:
         assert f"Package published to {node.url}/packages/acorn/1.0.0" in printed
         assert "Docs will soon be available" in printed
 
-    def test_it_fetches_what_only_members_may_see(
+    def test_a_signed_in_member_fetches_a_private_package(
         self, signed_in: Mix, account: Account, tmp_path: Path
     ) -> None:
         oak = write_project(tmp_path, "oak", "1.0.0")
@@ -146,7 +146,7 @@ class TestMix:
         assert "acme" in mix.run(tmp_path, "hex.organization", "list")
         mix.run(tmp_path, "hex.organization", "deauth", "acme")
 
-    def test_signing_out_ends_the_tokens(
+    def test_signing_out_revokes_the_tokens(
         self, node: RunningNode, signed_in: Mix, account: Account, tmp_path: Path
     ) -> None:
         kept = (signed_in.hex_home / "hex.config").read_text()

@@ -1,4 +1,4 @@
-"""Somebody signs in at one node with the company's account, is switched off at another, and refused by a third."""
+"""A user who is deprovisioned through one node is rejected by the others."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A bucket that is away for a minute while people publish and fetch."""
+"""Publishes and fetches during a one-minute S3 outage."""
 
 from __future__ import annotations
 

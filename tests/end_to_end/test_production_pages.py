@@ -113,7 +113,7 @@ def test_production_takes_at_most_ten_commands():
     assert not re.search(r"[;&|]|\$\(", install)
 
 
-def test_production_page(hub):
+def test_the_production_page_installs_a_hub_with_backups(hub):
     assert f"https://{HOST}/" in hub.installed.stdout  # the link for the password
     assert "hexhub: target: the systemd service (/var/lib/hexhub)" in hub.installed.stderr
     certified = f"curl -sfo /dev/null --cacert {CA} https://{HOST}/health/ready"
@@ -138,7 +138,7 @@ def test_production_page(hub):
     assert_private_files(hub, "/var/backups/hexhub")
 
 
-def test_rotation_page(hub):
+def test_the_rotation_page_replaces_the_root_secret(hub):
     previous = hub.run("cat /var/lib/hexhub/secret").stdout
     rotate, *_, repair = whole_page("secret-rotation.md")
     printed = hub.run(rotate).text + hub.run(repair).text
@@ -168,7 +168,7 @@ def test_rotation_resumes_on_a_stopped_service_whose_secret_root_owns(hub):
     )
 
 
-def test_backup_page(hub):
+def test_the_backup_page_backs_up_and_restores_the_hub(hub):
     fingerprint = hub.run("hexhub public-key --fingerprint").stdout
     create, *recover = archive_blocks()
     hub.run(f"rm -rf /backup\n{create}hexhub org create later --admin mara")

@@ -53,7 +53,7 @@ def paste(machine, shell, text):
 
 
 @pytest.mark.parametrize("shell", ["bash --norc", "zsh -f"], ids=["bash", "zsh"])
-def test_from_a_checkout(tmp_path: Path, shell: str) -> None:
+def test_the_quick_start_works_from_a_checkout(tmp_path: Path, shell: str) -> None:
     machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
     start, *_ = START.splitlines()
     try:
@@ -68,7 +68,7 @@ def test_from_a_checkout(tmp_path: Path, shell: str) -> None:
         machine.run("./scripts/cluster.sh stop")
 
 
-def test_against_the_cluster(tmp_path: Path) -> None:
+def test_the_quick_start_works_against_a_cluster(tmp_path: Path) -> None:
     machine = _machine(tmp_path, Checkout(tmp_path / "hub").root)
     stop_one, stop_all = re.findall("[^`]*cluster.sh stop[^`]*", README.partition(CLUSTER)[2])
     try:
@@ -124,7 +124,7 @@ def program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder / "venv" / "bin"
 
 
-def test_from_a_package_in_an_empty_folder(program: Path, tmp_path: Path) -> None:
+def test_the_quick_start_works_from_an_installed_package(program: Path, tmp_path: Path) -> None:
     (tmp_path / "empty").mkdir()
     machine = _machine(tmp_path, tmp_path / "empty")
     machine.environment["PATH"] = f"{program}:{os.environ['PATH']}"

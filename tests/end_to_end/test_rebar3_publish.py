@@ -1,4 +1,4 @@
-"""What rebar3's publishing plugin asks for, replayed against a node."""
+"""Replays the requests of rebar3's publishing plugin against a node."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ def test_a_release_is_uploaded_after_100_continue(node: RunningNode, plugin: Reb
     assert [each.outer_checksum for each in told.releases] == [reply.field("checksum")]
 
 
-def test_an_existing_release_is_replaced_only_when_asked(
+def test_an_existing_release_is_replaced_only_with_the_replace_flag(
     node: RunningNode, plugin: Rebar3Hex
 ) -> None:
     plugin.must_publish("beech", _package("beech"))

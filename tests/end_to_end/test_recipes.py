@@ -1,10 +1,9 @@
 """The recipes of docs/mirror.md and docs/air-gap.md, with mix and rebar3 on a clean machine.
 
-They run in a network of their own, where `hub` is a name and every port is free.
-
-The upstream is a node with a key of its own, and builds of Hex and rebar3 that are signed by a key
-that the clients were told to trust: what hex.pm signs cannot be had here. No container is made; the
-lines of the image and of the workflow run in an empty directory with an empty environment.
+They run in a private network, where `hub` resolves and every port is free. The upstream is a node
+with its own key. Files signed by hex.pm are unavailable, so the clients trust a test key for the
+builds of Hex and rebar3. The commands of the image and the workflow run without a container, in an
+empty directory with an empty environment.
 """
 
 from __future__ import annotations
@@ -141,7 +140,7 @@ def _fetched(machine: Machine, directory: Path | None = None) -> None:
     assert list((machine.home / ".mix").rglob("rebar3"))
 
 
-def test_behind_a_firewall(lab: Lab, hub: Hub) -> None:
+def test_the_firewall_recipe_fetches_dependencies(lab: Lab, hub: Hub) -> None:
     client = lab.client("developer")
     (lines,) = [text for _, text in blocks(PAGE, "### Behind a firewall") if CLIENTS in text]
     client.run(lines)
@@ -149,7 +148,7 @@ def test_behind_a_firewall(lab: Lab, hub: Hub) -> None:
     assert (client.directory / "_build/default/lib/trunk/src/trunk.erl").exists()
 
 
-def test_in_an_image(lab: Lab, hub: Hub) -> None:
+def test_the_docker_recipe_fetches_dependencies(lab: Lab, hub: Hub) -> None:
     """The instructions in order, in a directory with the project's files."""
     client = lab.client("image")
     ((language, text),) = blocks(PAGE, "### Docker")
@@ -164,7 +163,7 @@ def test_in_an_image(lab: Lab, hub: Hub) -> None:
     _fetched(client)
 
 
-def test_in_a_workflow(lab: Lab, hub: Hub) -> None:
+def test_the_ci_workflow_recipe_fetches_dependencies(lab: Lab, hub: Hub) -> None:
     """The steps of the job with its variables; the checkout is the project's directory."""
     client = lab.client("runner")
     ((language, text),) = blocks(PAGE, "### GitHub Actions")
@@ -230,7 +229,7 @@ def _lock_mixed_project(lab: Lab, hub: Hub, origin: Origin) -> Machine:
     return client
 
 
-def test_over_an_air_gap(lab: Lab, hub: Hub) -> None:
+def test_the_air_gap_recipe_builds_without_the_upstream(lab: Lab, hub: Hub) -> None:
     """The upstream is out of reach before the inside begins, and nobody asks for it."""
     with Origin(lab.folder / "origin").serve() as origin:
         page = AIR_GAP.replace("https://github.com", origin.url)

@@ -1,4 +1,4 @@
-"""A running node takes up changed settings by `hexhub config reload` and by SIGHUP."""
+"""`hexhub config reload` and SIGHUP apply changed settings to a running node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Backups of real nodes and clusters, brought back elsewhere; restores that are killed."""
+"""Restores of real nodes and clusters, including interrupted ones."""
 
 from __future__ import annotations
 

@@ -80,7 +80,7 @@ def test_a_dockerfile_without_the_setup_builds_no_release(bare):
     assert_stops(bare, "MIX_ENV=prod mix release")
 
 
-def test_an_umbrella_with_a_new_child(bare):
+def test_a_new_umbrella_child_stops_until_the_setup_and_then_fetches(bare):
     bare.write("all/.keep", "")
     bare.enter("all").run(
         "mix new . --umbrella <<< y; cp ../shop/config/* config; cd apps; mix new shop"

@@ -98,7 +98,7 @@ def test_a_project_with_its_own_loadconfig_alias_is_checked(laptop):
     assert laptop.set_up().count("fetched and verified") == 2
 
 
-def test_a_public_library_is_not_made_private(laptop):
+def test_the_setup_does_not_mark_a_public_library_as_private(laptop):
     laptop.set_up()
     laptop.add_project("native", "", "")
     assert "is a public package" in laptop.run(f"{SAVED} --yes --no-install")
@@ -119,7 +119,7 @@ def test_an_allowlist_without_packages_does_not_stop_the_setup(world, laptop):
         world.hubs[HUB].command("rules", "remove", "deny *")
 
 
-def test_a_version_manager_without_a_default_version(world, laptop):
+def test_the_setup_works_with_a_version_manager_that_has_no_default(world, laptop):
     for name in ("mix", "elixir", "rebar3"):
         program = shutil.which(name, path=laptop.environment["PATH"])
         laptop.write(f"shims/{name}", f'#!/bin/sh\ntest -f .tool-versions && exec {program} "$@"\n')
@@ -145,7 +145,7 @@ def trust_in_system(laptop, *files):
 
 
 @pytest.mark.parametrize("variable", ["", "unset HEX_CACERTS_PATH"])
-def test_a_private_ca_that_the_system_trusts(world, laptop, variable):
+def test_the_setup_uses_a_private_ca_from_the_system_trust_store(world, laptop, variable):
     trust_in_system(laptop, world.network.authority)
     setup = setup_page.with_options(world.block("mix, Laptop: Run once"), "--yes")
 

@@ -48,7 +48,7 @@ def commit_selectors(laptop):
         replace_in(laptop.home / "work/mix.exs", "app: :work,", f"app: :work, {pin}")
 
 
-def test_a_successful_repeated_and_undone_setup(world, laptop):
+def test_the_setup_can_be_repeated_and_undone_without_changing_personal_files(world, laptop):
     personal, first_key = laptop.personal_files(), world.key()
     assert len(world.block(LAPTOP).splitlines()) <= 3
     laptop.enter("client").set_up(SECOND)

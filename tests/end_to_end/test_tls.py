@@ -1,4 +1,4 @@
-"""TLS on the public port: served, renewed without a restart, and never half."""
+"""TLS on the public port, and certificate reloads."""
 
 from __future__ import annotations
 

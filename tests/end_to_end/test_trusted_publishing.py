@@ -1,4 +1,4 @@
-"""The workflow of the set-up page, as it stands, publishes with the real mix and no stored secret."""
+"""The setup page's workflow publishes with real mix and no stored secret."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""CI jobs at three nodes: a token is good once for all of them, and a key outlives its leader."""
+"""A CI token works once per cluster, and a job key survives a failover."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node on macOS, as far as Linux can show it: Python there lacks the names that are taken away here."""
+"""Simulates macOS by removing the Linux-only APIs from a node's Python."""
 
 from __future__ import annotations
 

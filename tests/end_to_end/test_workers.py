@@ -1,4 +1,4 @@
-"""A real node of several processes: one port, one log, one end."""
+"""A node's processes share one port and one log, and stop together."""
 
 from __future__ import annotations
 

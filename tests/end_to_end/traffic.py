@@ -1,4 +1,4 @@
-"""Clients behind one address while nodes come and go: what they saw succeed, and what failed them."""
+"""Clients that record their successes and failures while nodes stop and start."""
 
 from __future__ import annotations
 

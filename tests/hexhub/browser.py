@@ -1,4 +1,4 @@
-"""A browser for tests: keeps cookies, reads forms, submits them with what they hold."""
+"""A test browser that stores cookies, and parses and submits forms."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What stands between a hub and its upstream in tests, and does what networks do."""
+"""A fault-injecting proxy between a hub and its upstream."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""A hub for tests: everything of a node in this process, on a free loopback port.
+"""An in-process hub on a free loopback port.
 
-Tests speak through it as people do: `mara = await hub.user("mara")`, `await mara.publish(...)`.
+Tests act as its users: `mara = await hub.user("mara")`, `await mara.publish(...)`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""HTTP by hand: what a client library would tidy up before it is sent."""
+"""Raw HTTP requests that a client library would normalize."""
 
 from __future__ import annotations
 

@@ -18,7 +18,9 @@ from tests.hexhub import hubs
         ({}, 1, False),
     ],
 )
-def test_the_scratch_directory(tmp_path, monkeypatch, variables, temporary_free, uses_data_dir):
+def test_the_scratch_directory_depends_on_settings_and_free_space(
+    tmp_path, monkeypatch, variables, temporary_free, uses_data_dir
+):
     data_dir = tmp_path / "data"
     for folder in (data_dir, tmp_path / "tmp"):
         folder.mkdir()

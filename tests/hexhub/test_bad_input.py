@@ -1,4 +1,4 @@
-"""Hostile and broken input, each time: a clear refusal, no trace, and the node goes on (issue 2)."""
+"""Malicious and malformed input is rejected, stores nothing, and leaves the node running."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ async def test_golden_bad_tarballs_are_refused_by_both_routes(mara: Person, file
 
 
 @pytest.mark.parametrize("file", sorted(LENIENT))
-async def test_golden_odd_tarballs_get_what_is_recommended(
+async def test_unusual_golden_tarballs_get_the_recommended_verdict(
     hub: TestHub, mara: Person, file: str
 ) -> None:
     """`accept` is about the tarball: its metadata may still break a rule."""
@@ -141,7 +141,7 @@ MIB = 1024 * 1024
         pytest.param(lambda: _linked(tarfile.FIFOTYPE, "pipe", ""), id="pipe"),
     ],
 )
-async def test_contents_that_harm_are_refused(
+async def test_unsafe_tarball_contents_are_rejected(
     mara: Person, name: str, contents: Callable[[], bytes]
 ) -> None:
     _refused(await mara.publish(crafted(metadata(name), contents=contents())))
@@ -163,7 +163,7 @@ async def test_contents_that_harm_are_refused(
     ],
     ids=["atoms", "lists", "maps", "digits", "long", "repeated", "bytes", "cut", "empty"],
 )
-async def test_metadata_that_floods_is_refused_in_bounds(mara: Person, config: bytes) -> None:
+async def test_excessive_metadata_is_422(mara: Person, config: bytes) -> None:
     answer = await mara.publish(crafted(config))
     assert answer.status == 422
     assert set(answer.errors) <= {"tar", "name", "meta", "version", "requirements"}
@@ -200,7 +200,7 @@ async def test_every_cut_of_a_tarball_is_refused(mara: Person, name: str) -> Non
 
 
 @pytest.mark.usefixtures("traceless")
-async def test_flipped_bytes_never_get_through(mara: Person, name: str) -> None:
+async def test_a_tarball_with_flipped_bytes_is_422(mara: Person, name: str) -> None:
     body = package(name)
     contents_at = body.index(b"contents.tar.gz")
     for at in (contents_at + 600, contents_at + 560, body.index(b'{<<"name"') + 3):
@@ -211,9 +211,7 @@ async def test_flipped_bytes_never_get_through(mara: Person, name: str) -> None:
 
 
 @pytest.mark.usefixtures("traceless")
-async def test_a_stranger_s_tarballs_are_refused_and_not_kept(
-    hub: TestHub, mara: Person, name: str
-) -> None:
+async def test_a_rejected_tarball_is_not_stored(hub: TestHub, mara: Person, name: str) -> None:
     """Nothing that a rule refuses stays in storage."""
     refused = [
         await hub.nobody.publish(package(name)),
@@ -243,7 +241,7 @@ async def test_an_existing_release_stays_as_it_was_when_its_replacement_is_refus
 
 
 @pytest.mark.parametrize(("check", "status"), [("own", 422), ("upstream", 201), ("off", 201)])
-async def test_dependencies_are_looked_for_as_the_setting_says(
+async def test_dependency_validation_follows_its_setting(
     tmp_path: Path, check: str, status: int
 ) -> None:
     async with hubs.running(tmp_path, dependency_check=check) as hub:
@@ -434,7 +432,7 @@ async def test_a_damaged_object_is_not_served_but_counted_and_healed_by_a_publis
         assert not hub.faults
 
 
-async def test_a_lost_object_is_503_and_not_a_package_that_does_not_exist(tmp_path: Path) -> None:
+async def test_a_lost_object_is_503_instead_of_404(tmp_path: Path) -> None:
     async with hubs.running(tmp_path) as hub:
         mara = await hub.user("mara")
         checksum = (await mara.publish(package("acorn"))).value["checksum"]
@@ -460,7 +458,7 @@ async def test_two_hubs_on_one_directory_are_refused(tmp_path: Path) -> None:
 SECRET, OTHER_SECRET = "s" * 64, "t" * 64
 
 
-async def test_a_secret_that_does_not_fit_the_data_is_refused_and_changes_nothing(
+async def test_a_wrong_root_secret_prevents_startup_and_changes_nothing(
     tmp_path: Path,
 ) -> None:
     async with hubs.running(tmp_path, secret_key_base=SECRET) as hub:
@@ -475,7 +473,7 @@ async def test_a_secret_that_does_not_fit_the_data_is_refused_and_changes_nothin
         assert (await Person(hub, None, mara.authorization).get("/api/users/me")).status == 200
 
 
-async def test_a_signing_key_is_taken_once_and_never_changed(tmp_path: Path) -> None:
+async def test_a_signing_key_file_is_imported_once_and_must_match_afterward(tmp_path: Path) -> None:
     pkcs8 = golden.GOLDEN / "registry/private_key_pkcs8.pem"
     spki = golden.read("registry/public_key_spki.pem")
     async with hubs.running(tmp_path, signing_key_file=str(pkcs8)) as hub:
@@ -496,7 +494,7 @@ def _new_key() -> bytes:
 
 
 @pytest.mark.parametrize("content", [b"", b"junk", b"-----BEGIN RSA PRIVATE KEY-----\nx\n"])
-async def test_a_signing_key_file_that_is_none_is_refused(tmp_path: Path, content: bytes) -> None:
+async def test_an_invalid_signing_key_file_prevents_startup(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "key.pem"
     path.write_bytes(content)
     with pytest.raises(CannotStart, match="SIGNING_KEY_FILE"):
@@ -504,13 +502,13 @@ async def test_a_signing_key_file_that_is_none_is_refused(tmp_path: Path, conten
             pass
 
 
-async def test_a_signing_key_file_that_is_not_there_is_refused(tmp_path: Path) -> None:
+async def test_a_missing_signing_key_file_prevents_startup(tmp_path: Path) -> None:
     with pytest.raises(CannotStart, match="SIGNING_KEY_FILE"):
         async with hubs.running(tmp_path, signing_key_file=str(tmp_path / "none.pem")):
             pass
 
 
-async def test_what_an_earlier_run_left_in_the_spool_is_gone(tmp_path: Path) -> None:
+async def test_startup_deletes_leftover_spool_files(tmp_path: Path) -> None:
     left = tmp_path / "data" / "spool" / "left"
     left.parent.mkdir(parents=True)
     left.write_bytes(b"half a body")

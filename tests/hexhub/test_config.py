@@ -1,4 +1,4 @@
-"""Settings: where they may be written, which wins, what is refused and in which words."""
+"""Settings: sources, precedence, validation and error messages."""
 
 from __future__ import annotations
 
@@ -112,7 +112,7 @@ def refusal(environ: Mapping[str, str], **more: object) -> str:
     return str(refused.value)
 
 
-def test_an_empty_environment_gives_the_defaults_of_the_design() -> None:
+def test_an_empty_environment_yields_the_defaults() -> None:
     config = configured()
     assert (config.host, config.port, config.node_name) == ("127.0.0.1", 4000, "hex_hub1")
     assert config.url == "http://localhost:4000"
@@ -135,7 +135,7 @@ def test_an_empty_environment_gives_the_defaults_of_the_design() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(OTHER))
-def test_a_name_of_the_design_works_bare_and_with_the_prefix(name: str) -> None:
+def test_standard_variables_work_with_and_without_the_prefix(name: str) -> None:
     required = {"CLUSTERING_ENABLED": "true"} if name == "CLUSTER_ROLE" else {}
     bare = configured({name: OTHER[name], **required})
     prefixed = configured({f"HEXHUB_{name}": OTHER[name], **required})
@@ -145,7 +145,7 @@ def test_a_name_of_the_design_works_bare_and_with_the_prefix(name: str) -> None:
     assert prefixed.sources[field] == f"environment HEXHUB_{name}"
 
 
-def test_every_bare_name_of_the_design_is_known_and_no_other() -> None:
+def test_only_the_listed_variables_are_read_without_the_prefix() -> None:
     settings = {setting.name for setting in describe(configured())}
     bare = {name for name in settings if not name.startswith("HEXHUB_")}
     assert bare == {*OTHER, "TLS_CERT", "TLS_KEY", "CLUSTER_JOIN"} - {"MNESIA_DIR"}
@@ -181,7 +181,7 @@ def test_the_prefixed_name_wins() -> None:
     assert config.port == 2
 
 
-def test_an_empty_text_is_no_value() -> None:
+def test_an_empty_variable_counts_as_unset() -> None:
     assert configured({"PORT": "", "HEXHUB_HOST": " ", "SECRET_KEY_BASE": ""}) == configured()
 
 
@@ -206,7 +206,7 @@ def test_kubernetes_names_are_ignored() -> None:
     assert config.port == 4100
 
 
-def test_the_word_of_the_client_lines_is_no_setting_and_no_error() -> None:
+def test_the_client_variable_hexhub_key_is_ignored() -> None:
     assert configured({"HEXHUB_KEY": "abc"}) == configured()
 
 
@@ -242,7 +242,9 @@ def test_an_unknown_name_is_refused_with_a_suggestion() -> None:
         ),
     ],
 )
-def test_a_bad_value_is_refused_in_words(environ: dict[str, str], message: str) -> None:
+def test_an_invalid_value_has_a_specific_error_message(
+    environ: dict[str, str], message: str
+) -> None:
     assert refusal(environ) == message
 
 
@@ -275,7 +277,7 @@ def test_a_bad_value_is_refused_in_words(environ: dict[str, str], message: str) 
         ("LOG_FORMAT", "xml"),
     ],
 )
-def test_a_value_that_cannot_be_is_refused(name: str, value: str) -> None:
+def test_an_invalid_value_error_names_its_setting(name: str, value: str) -> None:
     assert refusal({name: value}).startswith(f"{name} must ")
 
 
@@ -283,7 +285,7 @@ def test_a_value_that_cannot_be_is_refused(name: str, value: str) -> None:
     name=st.sampled_from([*OTHER, "TLS_CERT", "HEXHUB_URL", "HEXHUB_HOST"]),
     text=st.text(st.characters(codec="utf-8"), max_size=40),
 )
-def test_any_text_is_a_value_or_one_refused_line(name: str, text: str) -> None:
+def test_any_value_is_accepted_or_rejected_in_one_line(name: str, text: str) -> None:
     try:
         said = configured({name: text}).url
     except CannotStart as refused:
@@ -316,7 +318,7 @@ def test_the_file_is_named_by_the_environment_relative_to_the_checkout(tmp_path:
     assert config.port == 1001
 
 
-def test_a_file_takes_names_as_lists_have_them_and_sizes_as_people_write_them(
+def test_a_settings_file_accepts_variable_names_and_size_units(
     tmp_path: Path,
 ) -> None:
     file = tmp_path / "hub.toml"
@@ -330,7 +332,7 @@ def test_a_file_takes_names_as_lists_have_them_and_sizes_as_people_write_them(
     assert source(config, "PORT") == f"file {file}"
 
 
-def test_the_file_beside_the_data_holds_where_no_other_is_named(tmp_path: Path) -> None:
+def test_the_settings_file_in_the_data_directory_is_the_default(tmp_path: Path) -> None:
     (tmp_path / "data").mkdir()
     (tmp_path / "data" / "hexhub.toml").write_text("port = 1001")
     (tmp_path / "other.toml").write_text("workers = 2")
@@ -338,7 +340,7 @@ def test_the_file_beside_the_data_holds_where_no_other_is_named(tmp_path: Path) 
     assert configured(checkout=tmp_path, file=tmp_path / "other.toml").port == 4000
 
 
-def test_the_example_holds_every_setting_and_changes_none(tmp_path: Path) -> None:
+def test_the_example_file_lists_every_setting_with_its_default(tmp_path: Path) -> None:
     file = tmp_path / "hexhub.toml"
     file.write_text(example())
     assert configured(file=file) == configured()
@@ -389,7 +391,7 @@ def test_a_missing_file_is_refused(tmp_path: Path) -> None:
     )
 
 
-def test_a_secret_may_stand_in_a_file_of_its_own(tmp_path: Path) -> None:
+def test_a_secret_can_be_read_from_a_file(tmp_path: Path) -> None:
     (tmp_path / "key").write_text(CANARY + "\n")
     config = configured({"SECRET_KEY_BASE_FILE": "key"}, checkout=tmp_path)
     assert config.secret_key_base is not None
@@ -447,7 +449,7 @@ def test_nodes_of_a_checkout_share_a_secret_unless_their_data_directory_was_chos
     assert configured({"MNESIA_DIR": "/d"}).secret_file == Path("/d/secret")
 
 
-def test_what_a_cluster_derives_from_its_members() -> None:
+def test_cluster_defaults_are_derived_from_the_discovery_settings() -> None:
     nodes = configured({"CLUSTER_NODES": "a@h1 b@h2", "NODE_NAME": "c", "PORT": "4002"})
     assert (nodes.cluster_expect, nodes.cluster_discovery_type) == (3, "nodes")
     assert nodes.cluster_port == 5002
@@ -512,7 +514,7 @@ def test_test_mode_changes_defaults_and_only_defaults() -> None:
         ({"CLUSTER_PORT": "4000"}, "CLUSTER_PORT and PORT are both 4000"),
     ],
 )
-def test_values_that_do_not_go_together_are_refused(environ: dict[str, str], words: str) -> None:
+def test_conflicting_settings_are_rejected(environ: dict[str, str], words: str) -> None:
     assert refusal(environ).startswith(words)
 
 
@@ -528,7 +530,7 @@ def test_the_first_administrator_comes_with_a_password_from_a_file(tmp_path: Pat
     assert config.admin_password == Secret(CANARY)
 
 
-def test_every_setting_says_what_it_means_and_what_it_is_without_a_value() -> None:
+def test_every_setting_has_a_description_and_a_default() -> None:
     settings = describe(configured())
     assert len(settings) == len(fields(Config)) - 4  # all but checkout, home, sources and files
     assert len({setting.name for setting in settings}) == len(settings)
@@ -539,11 +541,11 @@ def test_every_setting_says_what_it_means_and_what_it_is_without_a_value() -> No
     assert {s.name: s.unit for s in settings}["UPSTREAM_TIMEOUT"] == "ms"
 
 
-def test_the_checkout_is_where_this_code_and_pyproject_stand() -> None:
+def test_find_checkout_returns_the_source_root() -> None:
     assert (find_checkout() / "hexhub" / "config").is_dir()
 
 
-def test_importing_the_settings_brings_no_library_along() -> None:
+def test_importing_the_settings_loads_no_heavy_library() -> None:
     code = "import sys, json, hexhub.config; print(json.dumps(sorted(sys.modules)))"
     root = str(find_checkout())
     done = subprocess.run(
@@ -554,7 +556,7 @@ def test_importing_the_settings_brings_no_library_along() -> None:
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.7", "hub.example.com"])
-def test_a_public_address_needs_tls_or_a_proxy_or_a_word(host: str) -> None:
+def test_a_public_listener_requires_tls_a_proxy_or_an_explicit_opt_out(host: str) -> None:
     with pytest.raises(CannotStart, match="HEXHUB_PLAIN_HTTP=true"):
         check_listening(configured({"HEXHUB_HOST": host}))
     tls = {"TLS_CERT": "/cert.pem", "TLS_KEY": "/key.pem"}
@@ -564,14 +566,14 @@ def test_a_public_address_needs_tls_or_a_proxy_or_a_word(host: str) -> None:
     check_listening(configured({"HEXHUB_HOST": "127.0.0.1"}))
 
 
-def test_the_secret_is_kept_where_the_data_is_when_that_was_chosen(tmp_path: Path) -> None:
+def test_the_root_secret_is_stored_in_an_explicit_data_directory(tmp_path: Path) -> None:
     chosen = configured({"DATA_DIR": str(tmp_path / "data")}, checkout=tmp_path / "checkout")
     keyring.root_secret(chosen)
     assert (tmp_path / "data/secret").is_file()
     assert not (tmp_path / "checkout").exists()
 
 
-def test_a_bucket_is_named_where_one_is_needed() -> None:
+def test_incomplete_s3_settings_are_rejected() -> None:
     assert refusal({"STORAGE_TYPE": "s3"}) == "STORAGE_TYPE=s3 needs S3_BUCKET"
     assert refusal({"STORAGE_TYPE": "hybrid"}) == "STORAGE_TYPE=hybrid needs S3_BUCKET"
     alone = {"STORAGE_TYPE": "s3", "S3_BUCKET": "b", "AWS_ACCESS_KEY_ID": "AKIA"}
@@ -580,7 +582,7 @@ def test_a_bucket_is_named_where_one_is_needed() -> None:
     assert configured({"HEXHUB_S3_ENCRYPTION": "aes256"}).s3_encryption == "AES256"
 
 
-def test_another_upstream_is_named_by_one_address() -> None:
+def test_upstream_url_sets_the_api_repository_and_builds_urls() -> None:
     def urls(**environ: str) -> tuple[str, str, str]:
         config = configured(environ)
         return config.upstream_api_url, config.upstream_repo_url, config.upstream_builds_url
@@ -608,7 +610,7 @@ def test_the_key_of_another_upstream_must_be_given(environ: dict[str, str], unkn
     assert configured(environ).upstream_key_unknown is unknown
 
 
-def test_a_key_that_is_no_header_is_refused_without_showing_it() -> None:
+def test_a_non_ascii_upstream_key_is_rejected_without_being_printed() -> None:
     said = refusal({"UPSTREAM_AUTH_KEY": "schlüssel"})
     assert said == "UPSTREAM_AUTH_KEY must be one line of ASCII characters"
 

@@ -1,4 +1,4 @@
-"""docs/configuration.md says what the declarations say."""
+"""docs/configuration.md matches the declared settings."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def page() -> str:
     return (ROOT / "docs/configuration.md").read_text("utf-8")
 
 
-def test_the_page_holds_the_reference_as_it_is_printed() -> None:
+def test_the_configuration_page_matches_the_generated_reference() -> None:
     assert page().partition(BEGIN)[1:] == (BEGIN, reference().removeprefix(BEGIN))
 
 
@@ -29,7 +29,7 @@ def test_every_setting_is_in_one_table_with_the_prefix(tmp_path: Path) -> None:
     assert [name for name in names if f"`{name}`" not in page()] == []
 
 
-def test_the_settings_of_the_first_day_come_first() -> None:
+def test_the_production_settings_are_documented_first() -> None:
     first_day = documented_names((ROOT / "docs/operations/production.md").read_text("utf-8"))
     assert len(first_day) == 4
     assert documented_names(page())[:4] == first_day

@@ -1,4 +1,4 @@
-"""Passwords: hashed slowly, a bounded number at a time, and telling nothing by their time."""
+"""Password hashing: concurrency limits and timing safety."""
 
 from __future__ import annotations
 
@@ -34,7 +34,9 @@ async def test_a_password_matches_its_own_hash_and_no_other(passwords: Passwords
 
 
 @pytest.mark.parametrize("stored", [None, "", "junk", "$argon2id$v=19$broken", "$2b$12$bcrypt"])
-async def test_nothing_matches_what_is_no_hash(passwords: Passwords, stored: str | None) -> None:
+async def test_no_password_matches_an_invalid_hash(
+    passwords: Passwords, stored: str | None
+) -> None:
     for password in ("", "a password that nobody has", "None"):
         assert not await passwords.matches(stored, password)
 
@@ -62,7 +64,7 @@ class Slow:
         return True
 
 
-async def test_only_so_many_are_checked_and_only_so_many_wait(
+async def test_concurrent_and_queued_password_checks_are_limited(
     passwords: Passwords, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(passwords_module, "WAITING_MAX", 8)
@@ -90,7 +92,7 @@ async def test_an_unknown_user_costs_a_check_as_well(passwords: Passwords) -> No
     assert slow.checked == ["$decoy"]
 
 
-async def test_too_many_sign_ins_at_once_are_503(
+async def test_a_full_password_check_queue_returns_503(
     hub: TestHub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await hub.user("otto", password="a good password")

@@ -1,4 +1,4 @@
-"""Where data lie when nobody says, in a checkout and without one, and places where they cannot."""
+"""Default and unusable data directories."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_a_checkout_keeps_its_data_within() -> None:
+def test_a_checkout_stores_data_in_its_own_data_directory() -> None:
     assert find_home({"XDG_DATA_HOME": "/elsewhere"}) == data_directories.find_checkout() / "data"
 
 
@@ -38,11 +38,13 @@ def test_a_checkout_keeps_its_data_within() -> None:
     ],
 )
 @pytest.mark.usefixtures("installed")
-def test_installed_there_is_one_fixed_place(environ: dict[str, str], home: str) -> None:
+def test_an_installed_package_uses_a_fixed_data_directory(
+    environ: dict[str, str], home: str
+) -> None:
     assert find_home(environ) == Path(home)
 
 
-def test_data_that_an_earlier_version_put_here_are_found(installed: Path) -> None:
+def test_the_data_directory_of_an_earlier_version_is_found(installed: Path) -> None:
     (installed / "data" / "run").mkdir(parents=True)
     assert find_home({"HOME": "/home/mara"}) != installed / "data"
     (installed / "data" / "run" / "hex_hub1.lock").touch()
@@ -59,14 +61,14 @@ def _refused(data_dir: str) -> str:
     return str(checked.value)
 
 
-def test_a_place_that_can_hold_no_data_is_named_in_one_line(tmp_path: Path) -> None:
+def test_an_unusable_data_directory_is_reported_in_one_line(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     for path in ("file", "file/below"):
         assert f"{tmp_path}/file is a file. Set DATA_DIR" in _refused(f"{tmp_path}/{path}")
     assert "/proc/hexhub cannot be used: " in _refused("/proc/hexhub")
 
 
-def test_looking_leaves_nothing_behind(tmp_path: Path) -> None:
+def test_checking_the_data_directory_creates_no_files(tmp_path: Path) -> None:
     config = load({"DATA_DIR": str(tmp_path / "a" / "b")}, checkout=Path("/checkout"))
     check_data_dir(config)
     assert os.listdir(tmp_path) == []
@@ -77,7 +79,9 @@ def test_looking_leaves_nothing_behind(tmp_path: Path) -> None:
 @pytest.mark.release
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can give a directory away")
 @pytest.mark.parametrize("command", [["serve"], ["config", "check"]])
-def test_the_directory_of_another_user_is_one_line(tmp_path: Path, command: list[str]) -> None:
+def test_another_users_data_directory_is_a_one_line_permission_error(
+    tmp_path: Path, command: list[str]
+) -> None:
     theirs = tmp_path / "theirs"
     theirs.mkdir(mode=0o700)
     os.chown(theirs, 65534, 65534)

@@ -1,4 +1,4 @@
-"""Whatever a client sends, it is told what is wrong: never a fault of ours."""
+"""Arbitrary requests never cause a server error."""
 
 from __future__ import annotations
 
@@ -160,7 +160,9 @@ def _fine(stage: Stage, status: int) -> None:
     ("/api/keys", {"name": "x", "permissions": [{"domain": "package", "resource": "a" * 600}]})
 )
 @example(("/api/keys", {"name": "x", "revoke_at": 2**70}))
-def test_no_json_body_is_a_fault(stage: Stage, asked: tuple[str, dict[str, Any]]) -> None:
+def test_arbitrary_json_bodies_cause_no_server_error(
+    stage: Stage, asked: tuple[str, dict[str, Any]]
+) -> None:
     route, body = asked
     data = json.dumps(body).encode()
     headers = {"Content-Type": "application/json"}
@@ -180,7 +182,9 @@ def _from_mara(stage: Stage) -> Person:
 
 @bounded
 @given(bodies())
-def test_no_erlang_body_is_a_fault(stage: Stage, asked: tuple[str, dict[str, Any]]) -> None:
+def test_arbitrary_erlang_bodies_cause_no_server_error(
+    stage: Stage, asked: tuple[str, dict[str, Any]]
+) -> None:
     route, body = asked
     headers = {"Content-Type": ERLANG, "Accept": ERLANG}
     data = erlang_external.encode(body)
@@ -198,7 +202,9 @@ def test_no_erlang_body_is_a_fault(stage: Stage, asked: tuple[str, dict[str, Any
         [ERLANG, "application/json", "application/x-www-form-urlencoded", "text/plain"]
     ),
 )
-def test_no_bytes_are_a_fault(stage: Stage, route: str, data: bytes, media: str) -> None:
+def test_arbitrary_bytes_cause_no_server_error(
+    stage: Stage, route: str, data: bytes, media: str
+) -> None:
     prefix = b"\x83" if media == ERLANG else b""
     headers = {"Content-Type": media}
     answer = stage.run(_from_mara(stage).post(route, data=prefix + data, headers=headers))
@@ -207,7 +213,9 @@ def test_no_bytes_are_a_fault(stage: Stage, route: str, data: bytes, media: str)
 
 @bounded
 @given(st.sampled_from(["level", "transfer"]), values, st.sampled_from(["otto", "mara", "forest"]))
-def test_no_owner_body_is_a_fault(stage: Stage, field: str, value: object, who: str) -> None:
+def test_arbitrary_owner_requests_cause_no_server_error(
+    stage: Stage, field: str, value: object, who: str
+) -> None:
     body = json.dumps({field: value}).encode()
     answer = stage.run(
         stage.mara.put(
@@ -309,7 +317,7 @@ queries = st.one_of(
 @example("GET", "packages/\udcff%41", "", "*/*", False)
 @example("GET", "repos/\udcff/names", "", "*/*", False)
 @example("GET", "http://hub/packages/acorn", "", "*/*", True)
-def test_no_path_is_a_fault(
+def test_arbitrary_paths_cause_no_server_error(
     stage: Stage, method: str, path: str, query: str, accept: str, known: bool
 ) -> None:
     async def ask() -> int:
@@ -329,7 +337,7 @@ def test_no_path_is_a_fault(
     st.sampled_from(sorted(metadata("x"))),
     values.filter(lambda value: "\0" not in json.dumps(value)),
 )
-def test_no_metadata_is_a_fault(stage: Stage, field: str, value: object) -> None:
+def test_arbitrary_metadata_causes_no_server_error(stage: Stage, field: str, value: object) -> None:
     said = metadata("acorn") | {field: value}
     try:
         body = crafted(said)
@@ -342,7 +350,7 @@ def test_no_metadata_is_a_fault(stage: Stage, field: str, value: object) -> None
 
 @bounded
 @given(st.binary(max_size=2000))
-def test_no_upload_is_a_fault(stage: Stage, body: bytes) -> None:
+def test_arbitrary_uploads_are_422(stage: Stage, body: bytes) -> None:
     caller = _from_mara(stage)
     for path in ("/api/publish", "/api/packages/steady/releases/1.0.0/docs"):
         answer = stage.run(caller.post(path, data=body))
@@ -373,7 +381,7 @@ def test_no_upload_is_a_fault(stage: Stage, body: bytes) -> None:
         ]
     ),
 )
-def test_no_header_is_a_fault(stage: Stage, value: str, name: str) -> None:
+def test_arbitrary_headers_cause_no_server_error(stage: Stage, value: str, name: str) -> None:
     async def ask(path: str) -> int:
         async with wire(stage.hub.url) as connection:
             connection.head("GET", path, **{"connection": "close", name: value})

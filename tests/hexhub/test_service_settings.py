@@ -31,7 +31,7 @@ from hexhub.errors import CannotStart
         ("A=1\r\nA=x=y\r\n", "x=y"),
     ],
 )
-def test_environment_file_syntax(text, value):
+def test_environment_file_syntax_is_parsed(text, value):
     assert parse_environment(text) == ({"A": value}, {})
 
 
@@ -47,7 +47,7 @@ def test_a_directory_may_contain_a_colon(value):
     assert load({"HEXHUB_BACKUP_DIR": value}, checkout=Path("/")).backup_dir == Path("/", value)
 
 
-def test_misspelled_variables():
+def test_misspelled_variables_get_a_suggestion():
     others = ["HOST", "HTTPS_PROXY", "AWS_PROFILE", "ANONYMOUS_READ", "SMTP_URL_FILE", "NODE_PATH"]
     assert find_misspelled(["ANONYMOUS_READS", "BACKUP_DIR", *others]) == {
         "ANONYMOUS_READS": "ANONYMOUS_READ",
@@ -69,7 +69,7 @@ def test_misspelled_variables():
         ("HEXHUB_ADMIN_NETWORKS", "10.0.0.0/8", "10.0.0.0/8,fd00::/8"),
     ],
 )
-def test_more_open_access_settings(name, strict, lax):
+def test_loosened_access_settings_are_detected(name, strict, lax):
     assert find_more_open({name: strict}, {name: lax}) == [name]
     assert find_more_open({name: lax}, {name: strict}) == []
     assert find_more_open({name: strict}, {name: strict}) == []

@@ -15,7 +15,7 @@ PAGE = (ROOT / "docs/sso.md").read_text("utf-8")
 BLOCKS = dict(re.findall(r"^### ([^\n]+)\n\n```toml\n(.+?)```$", PAGE, flags=re.M | re.S))
 
 
-def test_each_provider_is_there():
+def test_the_sso_page_has_an_example_for_each_provider():
     assert list(BLOCKS) == ["Keycloak", "Entra ID", "Okta", "Google", "GitLab"]
 
 

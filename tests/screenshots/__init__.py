@@ -1,1 +1,1 @@
-"""The pictures in docs/screenshots, taken of a hub that is filled for them."""
+"""Generates docs/screenshots from a hub with example data."""

@@ -1,4 +1,4 @@
-"""Take the pictures of docs/screenshots anew.
+"""Regenerate docs/screenshots.
 
     python -m tests.screenshots CLONES [--only NAME ...] [--serve]
 

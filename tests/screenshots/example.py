@@ -1,4 +1,4 @@
-"""What the hub in the pictures holds: the packages of a small company, and some of hex.pm."""
+"""Example data for the screenshots: a small company's packages, and some from hex.pm."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
-"""A copy of the checkout with a stand-in for Python, so that no test installs anything.
+"""A copy of the checkout with a fake Python, so that no test installs anything.
 
-The stand-in is the real Python except that `-m venv` makes a directory with the stand-in in it,
-`-m pip install` notes that it was called and puts a stand-in for `hexhub` there, and `-m pytest`
-prints its arguments. The stand-in for `hexhub serve` announces itself, answers health checks, says
-on its socket that it has the members FAKE_MEMBERS, and notes in `asked` what it is told there.
+The fake runs the real Python, with three exceptions. `-m venv` creates a directory with the fake in
+it, `-m pip install` records the call and installs a fake `hexhub`, and `-m pytest` prints its
+arguments. The fake `hexhub serve` announces itself, serves health checks, reports FAKE_MEMBERS on
+its socket, and records the socket's requests in `asked`.
 """
 
 from __future__ import annotations

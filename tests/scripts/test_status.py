@@ -1,4 +1,4 @@
-"""What `cluster.sh status` says of a cluster that is not whole."""
+"""`cluster.sh status` for a degraded cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""test.sh: the tools of the tests beside the node's own libraries, and pytest's own answer."""
+"""test.sh: dependency installation, tier options and pytest's exit code."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""What tests and benches share: nodes, packages, clients."""
+"""Nodes, packages and clients that tests and benchmarks share."""

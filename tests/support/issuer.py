@@ -1,4 +1,4 @@
-"""An OpenID issuer on loopback: signs whatever claims a test wants, and can rotate its keys."""
+"""A loopback OIDC issuer that signs arbitrary claims, and can rotate its keys."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
-"""Starts `hexhub` in copies of a process that has imported it already.
+"""Starts `hexhub` by forking a process that has already imported it.
 
-Importing takes longer than all else that a start or a command does, and the tests make hundreds.
-Copies share a hash seed, so members of a cluster, which must agree whatever theirs are, come from
-different nurseries. An earlier release has one nursery. Nodes of any other checkout begin anew, and
-all where the system or this Python cannot wait for a process by its descriptor.
+Imports take most of the time of a start or a command, and the tests run hundreds. Forks share a
+hash seed, so cluster members, which must agree regardless of theirs, use different nurseries. An
+earlier release has one nursery. Nodes start as new processes for any other checkout, and if the
+system or Python cannot wait for a process by its descriptor.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""A network of its own for lines that name fixed addresses: localhost, every port free, names to choose.
+"""A private network for commands with fixed addresses, with free ports and custom host names.
 
-Whatever runs inside reaches nothing but itself. Needs root.
+It has no route out, and needs root.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""An OpenID provider on loopback that people sign in at: `person` is who sits at the browser."""
+"""A loopback OIDC provider. `person` holds the claims of the user who signs in."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A receiver of webhooks on this machine, which answers as a test says."""
+"""A loopback webhook receiver with scripted responses."""
 
 from __future__ import annotations
 

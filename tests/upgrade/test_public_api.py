@@ -48,6 +48,6 @@ def test_public_names_and_arguments_still_exist(commit):
         (property(), False),
     ],
 )
-def test_signature_comparison(new, compatible):
+def test_the_signature_comparison_detects_incompatible_changes(new, compatible):
     old = public_api._describe(lambda a, b=0: None)
     assert is_compatible(old, public_api._describe(new)) is compatible

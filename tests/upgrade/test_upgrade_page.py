@@ -40,7 +40,7 @@ def run_block(block, node, release, folder):
 
 @pytest.mark.parametrize("count", [1, 3])
 @releases.previous_and(releases.FIFTH, releases.SIXTH)
-def test_the_procedure_and_its_rollback(tmp_path, count, release):
+def test_the_documented_upgrade_and_rollback_succeed(tmp_path, count, release):
     backup, install, wait, status, doctor = re.findall(r"```sh\n(.*?)```", PAGE, re.S)
     old = releases.check_out(release)
     members = start(tmp_path, count, together=count > 1, root=old, HEXHUB_README_PICTURES="false")

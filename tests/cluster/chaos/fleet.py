@@ -1,4 +1,4 @@
-"""Processes of members, clients that ask them, and the history of what was answered."""
+"""Member processes, their clients, and the history of requests and responses."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""One member as a process, asked over a unix socket: `python -m tests.cluster.chaos.member JSON`.
+"""Runs one member behind a Unix socket: `python -m tests.cluster.chaos.member JSON`.
 
-The argument is what `Settings` says. A question is a line of JSON, `[operation, argument, …]`; the
-answer is another: `["ok", value]`, `["no", error]` (not applied) or `["unknown", error]`.
+The argument contains the `Settings`. A request is a line of JSON, `[operation, argument, …]`. The
+response is `["ok", value]`, `["no", error]` (not applied) or `["unknown", error]`.
 """
 
 from __future__ import annotations

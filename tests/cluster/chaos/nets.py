@@ -1,6 +1,6 @@
-"""Networks of members that can be cut: a namespace for each of them, or a proxy before each.
+"""Partitionable networks, with either a namespace or a proxy for each member.
 
-Both cut as a cable does: connections stay, what is sent waits, and all of it arrives after healing.
+Both behave like an unplugged cable: connections stay open, and data arrives after the repair.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Killed at any moment, alone or together, under load: what was acknowledged stays, once."""
+"""Killing members under load neither loses nor duplicates an acknowledged write."""
 
 from __future__ import annotations
 

@@ -121,7 +121,7 @@ async def flap(fleet: Fleet, net: Net, clients: Clients, times: int) -> None:
 
 
 @every_kind
-async def test_each_kind_of_partition_in_sequence(tmp_path: Path, kind: Kind) -> None:
+async def test_the_cluster_recovers_from_each_kind_of_partition(tmp_path: Path, kind: Kind) -> None:
     async with cluster(tmp_path, kind) as (fleet, net, clients):
         for change, back in ((kind.cut, kind.mend), (kind.deafen, kind.hear)):
             for leads in (True, False):

@@ -1,4 +1,4 @@
-"""Room of deleted rows and of the cut log comes back to the disk while reads and writes go on."""
+"""Compaction frees the space of deleted rows and log entries while reads and writes continue."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def titles(node: Node, shelf: str) -> list[str]:
         return [note.title for note in view.scan(Note, shelf)]
 
 
-async def test_room_comes_back_while_others_write_and_a_view_goes_on(
+async def test_compaction_frees_space_during_writes_and_open_views(
     open_node: OpenNode, tmp_path: Path
 ) -> None:
     node = await open_node()
@@ -85,7 +85,7 @@ async def test_room_comes_back_while_others_write_and_a_view_goes_on(
         ]
 
 
-async def test_it_is_done_by_itself_after_a_snapshot_when_much_is_free(
+async def test_a_snapshot_triggers_compaction_when_much_space_is_free(
     open_node: OpenNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(compaction, "SPARE_BYTES", 1 << 20)
@@ -103,7 +103,7 @@ async def test_it_is_done_by_itself_after_a_snapshot_when_much_is_free(
     assert node.figures().tables < 2 << 20
 
 
-async def test_without_room_everything_stays_as_it_is(
+async def test_a_failed_compaction_leaves_the_tables_intact(
     open_node: OpenNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = await open_node()
@@ -125,7 +125,7 @@ async def test_without_room_everything_stays_as_it_is(
     await node.compact()
 
 
-async def test_what_a_kill_leaves_of_it_is_cleared_away(
+async def test_startup_deletes_the_files_of_an_interrupted_compaction(
     open_node: OpenNode, tmp_path: Path
 ) -> None:
     node = await open_node()
@@ -141,7 +141,7 @@ async def test_what_a_kill_leaves_of_it_is_cleared_away(
     assert not (tmp_path / "data/raft/data.mdb.new").exists()
 
 
-async def test_each_member_does_it_for_itself(members: Members) -> None:
+async def test_each_member_compacts_independently(members: Members) -> None:
     three = list(await members.three())
     await grow_and_shrink(three[0])
     for at, node in enumerate(three):

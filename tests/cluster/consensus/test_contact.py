@@ -1,4 +1,4 @@
-"""When a member counts as cut off: neither for a pause of its own nor for an election."""
+"""Partition detection ignores local pauses and elections."""
 
 from __future__ import annotations
 

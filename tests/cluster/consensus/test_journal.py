@@ -1,4 +1,4 @@
-"""The journal keeps what was synced, all of it or none, and knows when it is not what it was."""
+"""Durability, atomicity and damage detection of the Raft journal."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def journal(tmp_path: Path) -> Journal:
     return made
 
 
-def test_what_is_not_synced_is_not_there_after_a_crash(journal: Journal, tmp_path: Path) -> None:
+def test_a_crash_discards_unsynced_entries(journal: Journal, tmp_path: Path) -> None:
     journal.add(b"kept", 2, 1)
     journal.sync()
     journal.add(b"lost", 3, 1)
@@ -89,7 +89,7 @@ def test_an_older_program_may_write_the_metadata(
         Journal(log)
 
 
-def test_the_commit_index_is_never_past_the_end_nor_behind_what_is_applied(
+def test_the_commit_index_stays_between_the_applied_and_last_index(
     journal: Journal, tmp_path: Path
 ) -> None:
     journal.add(b"a", 2, 1)
@@ -108,13 +108,13 @@ def test_the_commit_index_is_never_past_the_end_nor_behind_what_is_applied(
     again.close()
 
 
-def test_an_entry_that_does_not_follow_is_refused(journal: Journal) -> None:
+def test_a_nonconsecutive_entry_is_rejected(journal: Journal) -> None:
     with pytest.raises(Damaged, match="does not follow"):
         journal.add(b"x", 5, 1)
     journal.close()
 
 
-def test_a_hole_is_damage(journal: Journal, tmp_path: Path) -> None:
+def test_a_gap_in_the_journal_is_reported_as_damage(journal: Journal, tmp_path: Path) -> None:
     journal.add(b"a", 2, 1)
     journal.add(b"b", 3, 1)
     journal.close()
@@ -125,7 +125,7 @@ def test_a_hole_is_damage(journal: Journal, tmp_path: Path) -> None:
         open_journal(tmp_path / "raft")
 
 
-def test_a_changed_byte_is_damage(journal: Journal, tmp_path: Path) -> None:
+def test_a_corrupt_entry_is_reported_as_damage(journal: Journal, tmp_path: Path) -> None:
     journal.add(b"a sentence that somebody wrote", 2, 1)
     journal.close()
     data = tmp_path / "raft" / "data.mdb"
@@ -136,7 +136,7 @@ def test_a_changed_byte_is_damage(journal: Journal, tmp_path: Path) -> None:
         open_journal(tmp_path / "raft")
 
 
-def test_entries_grow_out_of_a_small_map(journal: Journal, tmp_path: Path) -> None:
+def test_the_journal_grows_beyond_its_initial_map_size(journal: Journal, tmp_path: Path) -> None:
     for index in range(2, 40):
         journal.add(b"\0" + bytes([index]) * 50_000, index, 1)
         journal.sync()

@@ -1,4 +1,4 @@
-"""What passes the guard, message by message."""
+"""The filter that validates Raft messages before PySyncObj receives them."""
 
 from __future__ import annotations
 
@@ -66,13 +66,13 @@ def member(tmp_path: Path) -> Iterator[Member]:
 
 
 @pytest.mark.parametrize("piece", [None, (b"", False, False), (b"", False, True)])
-def test_a_snapshot_on_its_way_commits_nothing(member: Member, piece: object) -> None:
+def test_a_snapshot_chunk_does_not_advance_the_commit_index(member: Member, piece: object) -> None:
     """C1: it says nothing about what is behind the journal's last common entry."""
     member.hear("append_entries", term=3, commit_index=9, serialized=piece)
     assert member.delivered[0]["commit_index"] == 0
 
 
-def test_entries_that_are_here_are_acknowledged_and_nothing_is_cut(member: Member) -> None:
+def test_duplicate_entries_are_acknowledged_without_truncation(member: Member) -> None:
     """C2: sent again after a lost acknowledgement, they must not be lacking for a moment."""
     member.entries(1, 0, (2, 2), (3, 2))
     assert "entries" not in member.delivered[0]
@@ -88,26 +88,26 @@ def test_entries_that_are_here_are_acknowledged_and_nothing_is_cut(member: Membe
     ]
 
 
-def test_only_what_is_new_is_passed_on(member: Member) -> None:
+def test_only_new_entries_are_delivered(member: Member) -> None:
     member.entries(3, 2, (4, 2), (5, 3), (6, 3))
     assert [entry[1] for entry in member.delivered[0]["entries"]] == [6]
     assert (member.delivered[0]["prevLogIdx"], member.delivered[0]["prevLogTerm"]) == (5, 3)
 
 
-def test_what_conflicts_is_cut_where_it_begins(member: Member) -> None:
+def test_the_log_is_truncated_at_the_first_conflict(member: Member) -> None:
     member.entries(3, 2, (4, 2), (5, 2))
     assert member.delivered[0]["prevLogIdx"] == 4
     assert not member.crashed
 
 
-def test_a_member_asked_to_cut_what_it_applied_ends(member: Member) -> None:
+def test_a_member_crashes_instead_of_truncating_applied_entries(member: Member) -> None:
     member.applied = 5
     member.entries(3, 2, (4, 3))
     assert member.crashed
     assert not member.delivered
 
 
-def test_after_a_conflict_every_answer_says_the_same_place(member: Member) -> None:
+def test_rejections_after_a_conflict_request_the_same_index(member: Member) -> None:
     """H1: PySyncObj would answer `my end + 1` to the next batches, and never come back."""
     member.entries(5, 2, (6, 3))
     member.entries(9, 3, (10, 3))
@@ -116,12 +116,12 @@ def test_after_a_conflict_every_answer_says_the_same_place(member: Member) -> No
     assert all("entries" not in message for message in member.delivered)
 
 
-def test_entries_behind_a_gap_are_asked_for_from_the_end(member: Member) -> None:
+def test_a_gap_requests_entries_from_the_end_of_the_log(member: Member) -> None:
     member.entries(9, 3, (10, 3))
     assert member.sent[0]["next_node_idx"] == 6
 
 
-def test_an_acknowledgement_of_another_term_counts_nothing(member: Member) -> None:
+def test_an_acknowledgment_from_another_term_is_ignored(member: Member) -> None:
     """C10."""
     fields = {"next_node_idx": 5, "reset": False, "success": True}
     member.hear("next_node_idx", term=2, **fields)
@@ -130,7 +130,7 @@ def test_an_acknowledgement_of_another_term_counts_nothing(member: Member) -> No
     assert len(member.delivered) == 1
 
 
-def test_a_vote_counts_once(member: Member) -> None:
+def test_a_duplicate_vote_is_ignored(member: Member) -> None:
     """L3."""
     for _ in range(2):
         member.hear("response_vote", term=3)
@@ -138,7 +138,7 @@ def test_a_vote_counts_once(member: Member) -> None:
 
 
 @pytest.mark.parametrize("kind", [b"\x01", b"\x02", b"\x03", b""])
-def test_only_transactions_are_ordered_for_others(member: Member, kind: bytes) -> None:
+def test_only_transactions_are_accepted_as_forwarded_commands(member: Member, kind: bytes) -> None:
     """A member changes through the leader's own hands, a version never (C13, S4)."""
     member.hear("apply_command", command=kind + b"x", request_id=1)
     assert not member.delivered
@@ -146,7 +146,7 @@ def test_only_transactions_are_ordered_for_others(member: Member, kind: bytes) -
     assert len(member.delivered) == 1
 
 
-def test_an_acknowledgement_is_sent_after_what_it_says_is_durable(
+def test_the_journal_is_synced_before_an_acknowledgment_or_vote(
     member: Member, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """C5."""
@@ -164,7 +164,7 @@ def test_an_acknowledgement_is_sent_after_what_it_says_is_durable(
     assert order == ["synced", "sent"] * 2
 
 
-def test_entries_are_held_back_while_too_much_waits(member: Member) -> None:
+def test_entries_are_withheld_while_the_send_backlog_is_full(member: Member) -> None:
     message = {"type": "append_entries", "term": 3, "commit_index": 3, "entries": [FIRST[0]]}
     member.waiting = BACKLOG_BYTES_MAX + 1
     member.guard.outgoing("1/b", dict(message))
@@ -175,7 +175,7 @@ def test_entries_are_held_back_while_too_much_waits(member: Member) -> None:
     assert member.sent[1]["entries"] == [FIRST[0]]
 
 
-def test_while_a_snapshot_is_taken_over_nothing_is_acknowledged(member: Member) -> None:
+def test_no_entry_is_acknowledged_during_a_snapshot_installation(member: Member) -> None:
     member.installing = True
     member.entries(5, 3, (6, 3))
     assert "entries" not in member.delivered[0]

@@ -1,4 +1,4 @@
-"""What orders entries: crash-only, without pickle, awake."""
+"""The Raft thread: crash recovery, durability, wakeups and shutdown."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def run(script: str, *arguments: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-async def test_an_error_while_applying_ends_the_process_and_a_restart_applies_it(
+async def test_an_apply_error_exits_the_process_and_a_restart_applies_the_entry(
     open_node: OpenNode, tmp_path: Path
 ) -> None:
     script = """
@@ -68,9 +68,7 @@ async def test_an_error_while_applying_ends_the_process_and_a_restart_applies_it
         assert view.get(Counter, "during") == Counter(name="during", value=1)
 
 
-async def test_a_disk_that_is_full_after_all_leaves_nothing_half_written(
-    open_node: OpenNode, tmp_path: Path
-) -> None:
+async def test_a_full_disk_leaves_no_partial_write(open_node: OpenNode, tmp_path: Path) -> None:
     """The kernel refuses every write past a size; no reserve stands before it."""
     script = """
         async def main():
@@ -96,7 +94,7 @@ async def test_a_disk_that_is_full_after_all_leaves_nothing_half_written(
     assert 100 + acknowledged <= len(titles) <= 101 + acknowledged
 
 
-async def test_a_start_on_a_disk_that_takes_nothing_is_an_error_with_a_name(
+async def test_starting_on_an_unwritable_disk_raises_a_disk_error(
     open_node: OpenNode, tmp_path: Path
 ) -> None:
     script = """
@@ -173,7 +171,7 @@ async def test_a_closed_node_leaves_no_thread(open_node: OpenNode) -> None:
     assert not [one for one in threading.enumerate() if one.name in ("raft", "snapshot")]
 
 
-async def test_the_status_of_a_cluster_of_one(open_node: OpenNode) -> None:
+async def test_a_single_node_reports_itself_as_the_leader(open_node: OpenNode) -> None:
     node = await open_node(version="1.2.3")
     await node.store.transact(increment, "c")
     status = node.status()

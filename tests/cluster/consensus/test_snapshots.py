@@ -1,4 +1,4 @@
-"""Snapshots: whole, taken beside the writes, what the journal is cut behind, and a way back."""
+"""Snapshot creation, journal truncation and restores."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def value(node: Node, name: str) -> int:
         return found.value if found else 0
 
 
-async def test_a_snapshot_becomes_a_new_cluster_elsewhere(
+async def test_a_restored_snapshot_starts_a_new_cluster(
     open_node: OpenNode, tmp_path: Path
 ) -> None:
     node = await open_node()
@@ -59,9 +59,7 @@ async def test_a_snapshot_is_only_restored_into_an_empty_directory(
         restore(tmp_path / "other", tmp_path, name="n2")
 
 
-async def test_a_restore_that_was_cut_off_can_be_done_again(
-    open_node: OpenNode, tmp_path: Path
-) -> None:
+async def test_an_interrupted_restore_can_be_repeated(open_node: OpenNode, tmp_path: Path) -> None:
     node = await open_node()
     folder = await node.snapshot()
     half = tmp_path / "copy.restoring" / "state" / "1"
@@ -90,7 +88,7 @@ async def test_a_damaged_snapshot_is_not_restored(open_node: OpenNode, tmp_path:
         restore(tmp_path / "copy", folder, name="n2")
 
 
-async def test_the_journal_is_cut_behind_a_snapshot(open_node: OpenNode, tmp_path: Path) -> None:
+async def test_a_snapshot_truncates_the_journal(open_node: OpenNode, tmp_path: Path) -> None:
     node = await open_node(snapshot_entries=40)
     for _ in range(150):
         await node.store.transact(increment, "c")
@@ -104,7 +102,9 @@ async def test_the_journal_is_cut_behind_a_snapshot(open_node: OpenNode, tmp_pat
     assert value(node, "c") == 150
 
 
-async def test_the_journal_is_cut_by_bytes_too(open_node: OpenNode, tmp_path: Path) -> None:
+async def test_the_byte_threshold_truncates_the_journal(
+    open_node: OpenNode, tmp_path: Path
+) -> None:
     node = await open_node(snapshot_bytes=200_000, map_size=64 << 10)
     for at in range(40):
         await node.store.transact(put, Note(shelf="a", title="t", text=str(at % 10) * 20_000))
@@ -119,7 +119,7 @@ async def test_the_journal_is_cut_by_bytes_too(open_node: OpenNode, tmp_path: Pa
         assert note.text == "9" * 20_000
 
 
-async def test_only_the_newest_snapshot_is_kept(open_node: OpenNode, tmp_path: Path) -> None:
+async def test_only_the_newest_snapshot_is_retained(open_node: OpenNode, tmp_path: Path) -> None:
     node = await open_node()
     for _ in range(3):
         await node.store.transact(increment, "c")
@@ -128,7 +128,7 @@ async def test_only_the_newest_snapshot_is_kept(open_node: OpenNode, tmp_path: P
     assert len(list((tmp_path / "data" / "snapshots").iterdir())) == 2
 
 
-async def test_writes_go_on_while_a_snapshot_is_taken(open_node: OpenNode) -> None:
+async def test_writes_continue_during_a_snapshot(open_node: OpenNode) -> None:
     node = await open_node(map_size=64 << 10)
 
     async def write() -> None:
@@ -141,7 +141,7 @@ async def test_writes_go_on_while_a_snapshot_is_taken(open_node: OpenNode) -> No
         assert view.count(Note) == 60
 
 
-async def test_a_snapshot_that_fails_says_so_and_the_node_goes_on(
+async def test_a_failed_snapshot_raises_an_error_and_writes_continue(
     open_node: OpenNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = await open_node()

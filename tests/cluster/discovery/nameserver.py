@@ -1,4 +1,4 @@
-"""A DNS server on the loopback that answers what a test tells it."""
+"""A loopback DNS server with configurable records and faults."""
 
 from __future__ import annotations
 

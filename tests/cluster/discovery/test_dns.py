@@ -1,4 +1,4 @@
-"""Peers behind a DNS name whose answers change."""
+"""Peer discovery through changing DNS records."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.cluster.discovery.nameserver import nameserver
 NAME = "hub.example.org"
 
 
-async def test_each_question_gets_the_addresses_of_now() -> None:
+async def test_each_lookup_returns_the_current_addresses() -> None:
     async with nameserver() as (server, resolver):
         found = Dns(NAME, 5000, resolver)
         assert await found.peers() == []
@@ -28,7 +28,7 @@ async def test_each_question_gets_the_addresses_of_now() -> None:
         assert await found.peers() == [Peer("", "10.0.0.3", 5000)]
 
 
-async def test_service_records_bring_names_and_ports() -> None:
+async def test_srv_records_supply_peer_names_and_ports() -> None:
     async with nameserver() as (server, resolver):
         server.zone["_cluster._tcp." + NAME, "SRV"] = [
             f"0 50 5001 hub-0.{NAME}.",
@@ -41,7 +41,7 @@ async def test_service_records_bring_names_and_ports() -> None:
 
 
 @pytest.mark.parametrize("fault", ["mute", "fails"])
-async def test_while_no_server_answers_the_last_peers_stay(
+async def test_the_last_peers_are_retained_during_a_dns_outage(
     fault: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(dns, "QUERY_SECONDS", 0.1)
@@ -59,7 +59,7 @@ async def test_while_no_server_answers_the_last_peers_stay(
         assert await found.peers() == []
 
 
-async def test_a_flood_of_answers_is_cut_off() -> None:
+async def test_discovery_returns_at_most_64_peers() -> None:
     async with nameserver() as (server, resolver):
         server.zone[NAME, "A"] = [f"10.0.0.{n}" for n in range(1, 80)]
         resolver.lifetime = 1.0

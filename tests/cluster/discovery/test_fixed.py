@@ -1,4 +1,4 @@
-"""Addresses as people write them, and peers that are always the same."""
+"""Peer address parsing and static discovery."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from cluster.discovery import Fixed, Peer, Several, is_loopback, parse, split
         ("hub1@fe80::1", Peer("hub1", "fe80::1", 5000)),
     ],
 )
-def test_an_address_has_a_name_a_host_and_perhaps_a_port(text: str, peer: Peer) -> None:
+def test_a_peer_address_is_parsed_into_name_host_and_port(text: str, peer: Peer) -> None:
     assert parse(text, 5000) == peer
 
 
@@ -42,18 +42,18 @@ def test_an_address_has_a_name_a_host_and_perhaps_a_port(text: str, peer: Peer) 
         "hub1@host:1:2",
     ],
 )
-def test_an_address_that_is_none_is_refused_with_words(text: str) -> None:
+def test_an_invalid_peer_address_is_rejected_with_a_reason(text: str) -> None:
     with pytest.raises(ValueError, match=r"name@host|port|host"):
         parse(text, 5000)
 
 
-def test_whether_a_port_was_written_can_be_told() -> None:
+def test_split_returns_none_for_an_omitted_port() -> None:
     assert split("hub1@host") == ("hub1", "host", None)
     assert split("hub1@host:5000") == ("hub1", "host", 5000)
 
 
 @given(st.text(max_size=80))
-def test_whatever_is_written_is_an_address_or_refused(text: str) -> None:
+def test_any_peer_address_round_trips_or_is_rejected(text: str) -> None:
     try:
         peer = parse(text, 5000)
     except ValueError:
@@ -61,12 +61,12 @@ def test_whatever_is_written_is_an_address_or_refused(text: str) -> None:
     assert parse(str(peer), 1) == peer
 
 
-def test_what_stays_on_the_machine_is_known() -> None:
+def test_loopback_hosts_are_recognized() -> None:
     assert all(is_loopback(host) for host in ("127.0.0.1", "127.1.2.3", "::1", "LocalHost"))
     assert not any(is_loopback(host) for host in ("10.0.0.1", "0.0.0.0", "hub.example.org"))
 
 
-async def test_a_fixed_list_names_each_once_and_several_ways_add_up() -> None:
+async def test_fixed_and_combined_discovery_remove_duplicate_peers() -> None:
     one, two = Peer("a", "h", 1), Peer("b", "h", 2)
     assert await Fixed([one, two, one]).peers() == [one, two]
     both = Several([Fixed([two]), Fixed([one, two])])

@@ -20,7 +20,7 @@ async def _sees(mdns: Mdns, expected: list[Peer]) -> None:
             await asyncio.sleep(0.05)
 
 
-async def test_nodes_see_one_another_come_and_go() -> None:
+async def test_nodes_discover_each_other_and_detect_a_departure() -> None:
     one, two = Peer("one", "127.0.0.1", 5001), Peer("two", "127.0.0.1", 5002)
     first = await Mdns.open(SERVICE, one.host, one)
     try:
@@ -37,7 +37,7 @@ async def test_nodes_see_one_another_come_and_go() -> None:
         await first.close()
 
 
-async def test_two_nodes_of_one_name_are_both_seen() -> None:
+async def test_two_nodes_with_the_same_name_are_both_discovered() -> None:
     one, same = Peer("one", "127.0.0.1", 5001), Peer("one", "127.0.0.1", 5002)
     first = await Mdns.open(SERVICE, one.host, one)
     try:

@@ -1,4 +1,4 @@
-"""Rows that are older than the code are brought to it; newer ones are refused."""
+"""Schema and format migrations, and the refusal of newer data."""
 
 from __future__ import annotations
 
@@ -141,7 +141,7 @@ async def test_a_migration_larger_than_an_entry_is_still_one_step(open_node: Ope
 
 
 @pytest.mark.release
-async def test_a_migration_that_was_cut_off_is_done_again_from_the_start(
+async def test_an_interrupted_migration_restarts_from_the_beginning(
     open_node: OpenNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await old_rows(open_node, count=7000)
@@ -216,7 +216,7 @@ async def test_an_index_is_added_while_its_table_is_written(open_node, monkeypat
         assert len(list(view.find(Indexed, "mail"))) == 3000
 
 
-async def test_a_plan_says_what_the_next_start_would_do(
+async def test_the_plan_lists_the_pending_migrations_and_indexes(
     open_node: OpenNode, tmp_path: Path
 ) -> None:
     data = tmp_path / "data"
@@ -239,7 +239,7 @@ async def test_a_plan_says_what_the_next_start_would_do(
     assert (third_start.migrations, third_start.indexed) == ((), ("people",))
 
 
-async def test_newer_rows_are_refused_and_left_alone(open_node: OpenNode) -> None:
+async def test_tables_with_a_newer_schema_are_refused_and_unchanged(open_node: OpenNode) -> None:
     await old_rows(open_node)
     await (await open_node(second)).close()
     with pytest.raises(SchemaTooNew, match="schema 2, this program knows 1"):
@@ -248,7 +248,7 @@ async def test_newer_rows_are_refused_and_left_alone(open_node: OpenNode) -> Non
     check(node)
 
 
-async def test_an_entry_in_newer_words_is_refused_at_start(
+async def test_a_newer_log_entry_version_prevents_startup(
     open_node: OpenNode, tmp_path: Path
 ) -> None:
     await old_rows(open_node)
@@ -271,7 +271,7 @@ async def test_a_directory_of_a_newer_format_is_refused(
         await open_node(first)
 
 
-async def test_a_raised_format_is_noted_at_the_first_start_and_keeps_older_programs_out(
+async def test_an_upgraded_journal_format_excludes_older_programs(
     open_node: OpenNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await old_rows(open_node)
@@ -284,7 +284,7 @@ async def test_a_raised_format_is_noted_at_the_first_start_and_keeps_older_progr
         await open_node(first)
 
 
-async def test_a_lone_member_writes_raised_words_at_once_and_still_reads_the_old_ones(
+async def test_a_single_node_upgrades_its_entry_version_and_reads_old_entries(
     open_node: OpenNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await old_rows(open_node)
@@ -302,7 +302,7 @@ async def test_a_lone_member_writes_raised_words_at_once_and_still_reads_the_old
         await open_node(first)
 
 
-async def test_several_members_write_raised_words_once_the_last_one_reads_them(
+async def test_the_entry_version_rises_after_every_member_supports_it(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     older = {"a", "b", "c", "d"}
@@ -333,7 +333,7 @@ async def test_several_members_write_raised_words_once_the_last_one_reads_them(
         await members.join("d", nodes[0], schema=first)
 
 
-async def test_several_members_are_migrated_once_when_the_last_one_knows_how(
+async def test_a_cluster_migrates_once_after_the_last_member_is_upgraded(
     members: Members,
 ) -> None:
     """One after the other runs the newer code; writes go on meanwhile, and who is late is refused."""

@@ -1,4 +1,4 @@
-"""When a majority is gone for good: one member's data begins a new cluster."""
+"""Recovery of a cluster from one member after the majority is lost."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ from tests.cluster.tables import Counter, increment
 from tests.support.polling import eventually
 
 
-async def test_one_member_goes_on_alone_and_refuses_the_old_ones(members: Members) -> None:
+async def test_a_recovered_member_forms_a_new_cluster_and_rejects_former_members(
+    members: Members,
+) -> None:
     a, b, _ = await members.three()
     await a.store.transact(increment, "c")
     await a.snapshot()

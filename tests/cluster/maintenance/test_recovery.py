@@ -1,4 +1,4 @@
-"""Starting on what a crash or a hand left behind: put right, or refused with words that help."""
+"""Startup after a crash or damage either repairs the data or fails with a reason."""
 
 from __future__ import annotations
 
@@ -43,13 +43,13 @@ def data(tmp_path: Path) -> Path:
     return tmp_path / "data"
 
 
-async def test_a_node_opens_again_with_everything(open_node: OpenNode) -> None:
+async def test_a_restart_preserves_all_rows(open_node: OpenNode) -> None:
     await written(open_node)
     node = await open_node()
     assert titles(node) == ["0", "1", "2", "3", "4"]
 
 
-async def test_a_directory_has_one_process_at_a_time(open_node: OpenNode, data: Path) -> None:
+async def test_a_data_directory_cannot_be_opened_twice(open_node: OpenNode, data: Path) -> None:
     await open_node()
     with pytest.raises(DataInUse, match=str(os.getpid())):
         await open_node()
@@ -224,7 +224,7 @@ DAMAGE: dict[str, tuple[bool, Hand, str]] = {
 
 
 @pytest.mark.parametrize("what", DAMAGE)
-async def test_damage_is_refused_with_words_and_left_as_it_is(
+async def test_damaged_files_prevent_every_start_with_a_reason(
     open_node: OpenNode, data: Path, what: str
 ) -> None:
     snapshot, hand, words = DAMAGE[what]
@@ -236,7 +236,7 @@ async def test_damage_is_refused_with_words_and_left_as_it_is(
 
 
 @pytest.mark.parametrize("closed", [True, False])
-async def test_a_garbled_page_never_serves_other_rows(
+async def test_a_corrupt_journal_page_never_yields_wrong_rows(
     open_node: OpenNode, data: Path, closed: bool
 ) -> None:
     await written(open_node)
@@ -258,7 +258,7 @@ async def test_a_garbled_page_never_serves_other_rows(
     assert refused
 
 
-async def test_a_damaged_snapshot_that_is_not_needed_is_taken_anew(
+async def test_a_damaged_snapshot_is_replaced_if_the_tables_are_intact(
     open_node: OpenNode, data: Path
 ) -> None:
     await written(open_node, snapshot=True)
@@ -270,7 +270,9 @@ async def test_a_damaged_snapshot_that_is_not_needed_is_taken_anew(
     assert restore(data.parent / "restored", data / "snapshots", name="n2") > 0
 
 
-async def test_rows_of_another_cluster_are_refused(open_node: OpenNode, tmp_path: Path) -> None:
+async def test_a_snapshot_of_another_cluster_prevents_startup(
+    open_node: OpenNode, tmp_path: Path
+) -> None:
     one, two = tmp_path / "one", tmp_path / "two"
     for directory in (one, two):
         node = await open_node(directory=directory)
@@ -282,7 +284,7 @@ async def test_rows_of_another_cluster_are_refused(open_node: OpenNode, tmp_path
         await open_node(directory=one)
 
 
-async def test_the_lock_is_let_go_when_the_start_fails(open_node: OpenNode, data: Path) -> None:
+async def test_a_failed_start_releases_the_directory_lock(open_node: OpenNode, data: Path) -> None:
     await written(open_node)
     shutil.move(data / "raft", data.parent / "raft")
     with pytest.raises(Damaged):
@@ -292,7 +294,7 @@ async def test_the_lock_is_let_go_when_the_start_fails(open_node: OpenNode, data
     assert len(titles(await open_node())) == 5
 
 
-async def test_a_close_that_is_asked_for_while_writes_wait_finishes_them(
+async def test_closing_a_node_completes_its_pending_writes(
     open_node: OpenNode,
 ) -> None:
     node = await open_node()

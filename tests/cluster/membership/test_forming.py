@@ -1,4 +1,4 @@
-"""Nodes without data find one another: they join what is there, and form only by promise."""
+"""Empty nodes join an existing cluster, or form one through exclusive promises."""
 
 from __future__ import annotations
 
@@ -64,7 +64,9 @@ async def test_too_few_fresh_nodes_form_nothing(members: Members) -> None:
     assert recovery.is_fresh(nodes[0].settings.directory)
 
 
-async def test_a_fresh_node_joins_what_is_there_whatever_it_expects(members: Members) -> None:
+async def test_a_fresh_node_joins_an_existing_cluster_regardless_of_expect(
+    members: Members,
+) -> None:
     a = await members.open("a")
     await a.store.transact(increment, "c")
     b = await fresh(members, "b", known(a), expect=2)
@@ -73,7 +75,7 @@ async def test_a_fresh_node_joins_what_is_there_whatever_it_expects(members: Mem
     assert get(b, Counter, "c").value == 1
 
 
-async def test_who_has_promised_to_one_promises_to_no_other(members: Members) -> None:
+async def test_a_bootstrap_promise_is_exclusive_and_survives_a_restart(members: Members) -> None:
     """Kept across a restart; without it two nodes could form with the same third."""
     seen = Seen()
     c = await fresh(members, "c", seen)
@@ -109,7 +111,7 @@ async def test_a_node_with_a_journal_never_forms(members: Members) -> None:
     assert await b.store.transact(increment, "c") == 2
 
 
-async def test_who_is_refused_again_and_again_says_why_once(
+async def test_repeated_connection_refusals_are_logged_once(
     members: Members, caplog: pytest.LogCaptureFixture
 ) -> None:
     a = await members.open("a")

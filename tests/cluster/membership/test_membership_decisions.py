@@ -126,12 +126,14 @@ def test_a_join_needs_a_peer_and_a_cluster(leader, node):
         (hello(address=("b", 1)), 0, Rejection, False),
     ],
 )
-async def test_adding_a_voter(leader, raft, peer, behind, reply, is_added):
+async def test_the_leader_adds_only_an_eligible_peer_as_a_voter(
+    leader, raft, peer, behind, reply, is_added
+):
     assert type(await leader._add_member(peer, raft.commit - behind)) is reply
     assert raft.changes == [(ADD, peer.member)] * is_added
 
 
-async def test_adding_a_replica(leader, raft, versions):
+async def test_the_leader_adds_only_an_eligible_peer_as_a_replica(leader, raft, versions):
     for peer in (hello(cluster="theirs"), hello("1/removed"), hello("2/replica")):
         assert isinstance(await leader._add_replica(raft, peer), Rejection)
     assert await leader._add_replica(raft, hello("1/replica")) == Done()
@@ -213,7 +215,7 @@ async def test_a_refused_change_is_certain_only_under_the_same_leadership(
     assert membership._may_take_effect(reply) == ((ready, term) != (True, 1))
 
 
-def test_the_changes_that_a_configuration_allows():
+def test_allowed_membership_changes_depend_on_the_members_state():
     for kind, expected in (
         (ADD, "replica new"),
         (ADD_REPLICA, "a expired new"),

@@ -76,7 +76,7 @@ async def kills(open_node: OpenNode, tmp_path: Path, count: int, seed: int) -> N
 
 
 @pytest.mark.parametrize("count", [5, pytest.param(15, marks=pytest.mark.release)])
-async def test_nothing_is_lost_or_doubled_by_kills(
+async def test_kills_neither_lose_nor_duplicate_writes(
     open_node: OpenNode, tmp_path: Path, count: int
 ) -> None:
     await kills(open_node, tmp_path, count, SEED)
@@ -84,14 +84,14 @@ async def test_nothing_is_lost_or_doubled_by_kills(
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
-async def test_nothing_is_lost_or_doubled_by_many_kills(
+async def test_fifty_kills_neither_lose_nor_duplicate_writes(
     open_node: OpenNode, tmp_path: Path, seed: int
 ) -> None:
     await kills(open_node, tmp_path, 50, seed)
 
 
 @pytest.mark.parametrize("crash", CRASHES)
-async def test_a_crash_at_this_point_loses_nothing(
+async def test_no_crash_point_loses_an_acknowledged_write(
     open_node: OpenNode, tmp_path: Path, crash: str
 ) -> None:
     acknowledged = run(tmp_path / "data", crash, 0)

@@ -1,4 +1,4 @@
-"""Several members: every one takes writes, shows them, and may go."""
+"""Replication, failover, snapshots and membership changes with several members."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ async def test_a_single_node_with_data_becomes_the_first_of_three(members: Membe
     assert await c.store.transact(increment, "c") == 2
 
 
-async def test_a_write_through_any_member_is_shown_by_all_when_it_returns(
+async def test_an_acknowledged_write_is_visible_on_every_member(
     members: Members,
 ) -> None:
     nodes = await members.three()
@@ -44,7 +44,7 @@ async def test_a_write_through_any_member_is_shown_by_all_when_it_returns(
         assert [get(one, Counter, "c").value for one in nodes] == [number + 1] * 3
 
 
-async def test_writes_from_all_members_at_once_are_serializable(members: Members) -> None:
+async def test_concurrent_writes_from_all_members_are_serializable(members: Members) -> None:
     nodes = await members.three()
 
     async def count(at: int) -> list[int]:
@@ -54,7 +54,7 @@ async def test_writes_from_all_members_at_once_are_serializable(members: Members
     assert sorted(chain.from_iterable(counted)) == list(range(1, 61))
 
 
-async def test_who_has_caught_up_misses_no_write_that_is_acknowledged_from_then_on(
+async def test_a_slow_member_that_caught_up_sees_every_acknowledged_write(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Though a member that does not lead hears later of it than the leader, and it is slow."""
@@ -84,7 +84,7 @@ async def test_who_has_caught_up_misses_no_write_that_is_acknowledged_from_then_
         assert await writer.store.transact(increment, "c") == get(back, Counter, "c").value
 
 
-async def test_a_member_that_only_the_leader_hears_is_waited_for_too(members: Members) -> None:
+async def test_a_write_waits_for_a_member_that_only_the_leader_reaches(members: Members) -> None:
     a, b, c = await members.three()
     leader = await members.leader(a, b, c)
     writer, other = [node for node in (a, b, c) if node is not leader]
@@ -112,7 +112,7 @@ async def test_a_member_that_only_the_leader_hears_is_waited_for_too(members: Me
         assert await writer.store.transact(increment, "c") == get(other, Counter, "c").value
 
 
-async def test_subscribers_of_every_member_hear_of_a_write(members: Members) -> None:
+async def test_a_write_notifies_subscribers_on_other_members(members: Members) -> None:
     a, b, c = await members.three()
     heard: list[Change] = []
     c.store.subscribe(heard.append)
@@ -121,7 +121,7 @@ async def test_subscribers_of_every_member_hear_of_a_write(members: Members) -> 
     del a
 
 
-async def test_without_a_quorum_writes_fail_by_name_and_reads_go_on(
+async def test_without_a_quorum_writes_fail_and_local_reads_succeed(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     a, b, c = await members.three()
@@ -138,7 +138,7 @@ async def test_without_a_quorum_writes_fail_by_name_and_reads_go_on(
     assert not a.lease_valid()
 
 
-async def test_the_leader_may_go_and_come_back(members: Members) -> None:
+async def test_writes_continue_while_the_leader_stops_and_rejoins(members: Members) -> None:
     a, b, c = await members.three()
     await a.store.transact(increment, "c")
     await a.close()
@@ -150,7 +150,7 @@ async def test_the_leader_may_go_and_come_back(members: Members) -> None:
     assert await a.store.transact(increment, "c") == 4
 
 
-async def test_all_restart_at_once_and_know_one_another(members: Members) -> None:
+async def test_membership_survives_a_restart_of_all_members(members: Members) -> None:
     nodes = await members.three()
     await nodes[0].store.transact(increment, "c")
     ports = [node.address for node in nodes]
@@ -162,7 +162,7 @@ async def test_all_restart_at_once_and_know_one_another(members: Members) -> Non
     assert {member.name for member in nodes[2].members()} == {"a", "b", "c"}
 
 
-async def test_members_that_all_come_back_elsewhere_find_one_another(members: Members) -> None:
+async def test_members_rediscover_each_other_after_all_addresses_change(members: Members) -> None:
     """As pods do: what they remember of one another is wrong, and discovery tells."""
     nodes = await members.three()
     await nodes[0].store.transact(increment, "c")
@@ -175,7 +175,7 @@ async def test_members_that_all_come_back_elsewhere_find_one_another(members: Me
     await eventually(lambda: all(len(node.raft.peers.reachable()) == 2 for node in moved))
 
 
-async def test_the_founder_does_not_write_alone_when_it_comes_back_alone(
+async def test_the_founding_member_cannot_write_without_a_quorum_after_a_restart(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With its first command line, and nobody else there (C8)."""
@@ -187,7 +187,7 @@ async def test_the_founder_does_not_write_alone_when_it_comes_back_alone(
         await a.store.transact(increment, "c")
 
 
-async def test_the_leader_can_be_moved(members: Members) -> None:
+async def test_leadership_can_be_transferred(members: Members) -> None:
     a, b, c = await members.three()
     await (await members.leader(a, b, c)).transfer("b")
     await eventually(lambda: b.raft.ready)
@@ -200,7 +200,7 @@ async def test_the_leader_can_be_moved(members: Members) -> None:
     assert await a.store.transact(increment, "c") == 1
 
 
-async def test_a_member_leaves_and_begins_anew_alone(members: Members) -> None:
+async def test_a_member_that_leaves_restarts_as_an_empty_single_node(members: Members) -> None:
     a, b, c = await members.three()
     await a.store.transact(increment, "c")
     for leaver, rest in ((c, [a, b]), (a, [b])):
@@ -216,7 +216,7 @@ async def test_a_member_leaves_and_begins_anew_alone(members: Members) -> None:
         await c.leave()
 
 
-async def test_a_removed_member_knows_that_it_is_out(
+async def test_a_removed_member_reports_its_removal_and_rejects_writes(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     a, b, c = await members.three()
@@ -229,7 +229,7 @@ async def test_a_removed_member_knows_that_it_is_out(
     assert await b.store.transact(increment, "c") == 1
 
 
-async def test_a_wiped_disk_is_another_member(members: Members) -> None:
+async def test_a_wiped_member_must_be_removed_before_it_rejoins(members: Members) -> None:
     a, b, c = await members.three()
     await c.close()
     wiped = await members.open("c", directory=members.root / "other")
@@ -278,7 +278,7 @@ def garble(node: Node) -> None:
         file.write(bytes([changed]))
 
 
-async def test_a_damaged_snapshot_is_taken_over_by_nobody_and_another_is_sent(
+async def test_a_follower_rejects_a_damaged_snapshot_and_receives_another(
     members: Members,
 ) -> None:
     a, b, c = await members.three()
@@ -295,7 +295,7 @@ async def test_a_damaged_snapshot_is_taken_over_by_nobody_and_another_is_sent(
     assert await c.store.transact(increment, "c") == 5
 
 
-async def test_nobody_joins_with_a_damaged_snapshot_and_the_next_one_is_whole(
+async def test_a_join_fails_on_a_damaged_snapshot_and_succeeds_on_retry(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     a = await members.open("a")
@@ -342,7 +342,7 @@ async def test_a_stalled_copy_is_abandoned_only_when_its_source_stops_responding
 
 
 @pytest.mark.release
-async def test_pieces_of_a_snapshot_that_are_changed_or_lost_on_the_way_are_sent_again(
+async def test_corrupt_or_lost_snapshot_chunks_are_resent(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """What the links cannot let happen: the receiver trusts the digest, not them."""
@@ -397,7 +397,7 @@ async def test_a_revocation_waits_for_the_lease_of_a_member_that_is_cut_off(
     assert not cut.lease_valid() or get(cut, Note, "s", "revoked") is not None
 
 
-async def test_who_is_cut_off_refuses_at_once_and_believes_what_it_knows_for_a_while(
+async def test_a_partitioned_member_rejects_writes_and_limits_stale_reads(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     a, b, c = await members.three(believe_seconds=SECONDS)
@@ -431,7 +431,7 @@ async def test_who_is_cut_off_refuses_at_once_and_believes_what_it_knows_for_a_w
     assert not other.cut_off
 
 
-async def test_a_member_that_starts_alone_knows_how_long_ago_it_heard_the_others(
+async def test_the_time_of_the_last_quorum_contact_survives_a_restart(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(contact, "START_SECONDS", 0.5)
@@ -451,7 +451,9 @@ async def test_a_member_that_starts_alone_knows_how_long_ago_it_heard_the_others
 
 
 @pytest.mark.parametrize("changed", ["secret", "name", "schema", "address"])
-async def test_who_does_not_belong_is_refused_with_words(members: Members, changed: str) -> None:
+async def test_a_join_with_a_wrong_secret_name_or_schema_is_refused(
+    members: Members, changed: str
+) -> None:
     a = await members.open("a")
     if changed == "secret":
         b = await members.open("b", secret=b"another secret than theirs")

@@ -46,7 +46,7 @@ async def test_a_report_lasts_as_long_as_its_process(members):
     assert "b" not in contents(c)
 
 
-async def test_leadership_goes_only_to_a_candidate(members):
+async def test_leadership_is_yielded_only_to_an_eligible_candidate(members):
     a, b, c = await members.three()
     await b.drain()
     await a.yield_leadership({"b"})

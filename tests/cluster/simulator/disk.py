@@ -1,4 +1,4 @@
-"""Disks that lose what was not synced: the journal's environment and the rows, in memory."""
+"""In-memory journals and tables that lose unsynced writes in a crash."""
 
 from __future__ import annotations
 

@@ -183,7 +183,7 @@ def test_a_reelected_leader_does_not_resume_the_transfer_of_its_earlier_term(wor
     assert world.leader().member == leader
 
 
-def test_a_transfer_that_entries_made_unnecessary_does_not_block_the_next(world, ids):
+def test_an_obsolete_transfer_does_not_block_the_next(world, ids):
     leader, follower, third = ids
     world.network.delayed.add((follower, leader))
     write(world, leader, 20)
@@ -269,7 +269,7 @@ def test_a_snapshot_of_another_cluster_is_rejected(world, behind):
 
 
 @pytest.mark.parametrize("event", ["crash", "election"])
-def test_an_event_between_receiving_and_installing_a_snapshot(world, behind, event):
+def test_members_converge_after_an_interrupted_snapshot_installation(world, behind, event):
     _, follower, third = behind
     world.start(follower)
     raft = world.running[follower]

@@ -1,4 +1,4 @@
-"""Whatever goes wrong, in whatever order: nothing acknowledged is lost, and all end alike.
+"""Random fault schedules lose no acknowledged write, and all members converge.
 
 A failure prints its seed: `python -m tests.cluster.simulator.world SEED SEED+1` runs it again.
 """
@@ -31,7 +31,7 @@ def run_all(first: int, last: int) -> Counter[str]:
     "first",
     [0, *(pytest.param(first, marks=pytest.mark.release) for first in range(CHUNK, SEEDS, CHUNK))],
 )
-def test_no_schedule_breaks_a_promise(first: int) -> None:
+def test_random_fault_schedules_preserve_the_invariants(first: int) -> None:
     counts = run_all(first, first + CHUNK)
     happened = {*FAULTS, "acknowledged", "read", "settled", "add", "rem", "minority down"}
     assert happened <= {name for name, count in counts.items() if count}
@@ -46,7 +46,7 @@ def test_no_schedule_breaks_a_promise(first: int) -> None:
         for first in range(SEEDS, LONG_SEEDS, CHUNK)
     ],
 )
-def test_no_schedule_of_many_breaks_a_promise(first: int) -> None:
+def test_many_random_fault_schedules_preserve_the_invariants(first: int) -> None:
     run_all(first, first + CHUNK)
 
 
@@ -62,5 +62,5 @@ def test_without_the_guard_the_simulator_finds_the_faults_of_pysyncobj() -> None
         run_many()
 
 
-def test_a_seed_always_runs_alike() -> None:
+def test_a_simulation_is_deterministic_for_its_seed() -> None:
     assert run(7).counts == run(7).counts

@@ -1,4 +1,4 @@
-"""What comes in on the cluster port: proved first, then parsed; frames whole, in order, bounded."""
+"""Authentication, encryption and framing on the cluster port."""
 
 from __future__ import annotations
 
@@ -81,39 +81,39 @@ async def test_a_frame_too_large_is_not_read(served: Address) -> None:
     link.close()
 
 
-async def test_another_secret_is_refused_with_words(served: Address) -> None:
+async def test_a_wrong_secret_is_refused_with_a_reason(served: Address) -> None:
     with pytest.raises(LinkRefused, match="secret"):
         await streams("two", b"the secret of another cluster").dial(served, "echo")
 
 
-async def test_another_cluster_is_refused_with_words(served: Address) -> None:
+async def test_a_peer_of_another_cluster_is_refused_with_a_reason(served: Address) -> None:
     with pytest.raises(LinkRefused, match="of another cluster"):
         await streams("two", cluster="d").dial(served, "echo")
 
 
-async def test_a_removed_member_is_told_so(served: Address) -> None:
+async def test_the_refusal_of_a_removed_member_reports_its_removal(served: Address) -> None:
     with pytest.raises(LinkRefused) as refused:
         await streams("gone", cluster="d").dial(served, "echo")
     assert refused.value.removed
 
 
-async def test_an_open_stream_takes_whoever_holds_the_secret(served: Address) -> None:
+async def test_an_open_service_accepts_any_peer_with_the_secret(served: Address) -> None:
     async with streams("two", cluster="").open(served, "open echo") as (reader, writer):
         await writer.write(b"hi")
         assert await reader.read() == b"two:hi"
 
 
-async def test_an_unknown_stream_is_refused_with_words(served: Address) -> None:
+async def test_an_unknown_service_is_refused_by_name(served: Address) -> None:
     with pytest.raises(LinkRefused, match="has no service blobs"):
         await streams("two").dial(served, "blobs")
 
 
-async def test_another_protocol_is_refused_with_words(served: Address) -> None:
+async def test_an_unsupported_protocol_version_is_refused(served: Address) -> None:
     with pytest.raises(LinkRefused):
         await streams("two", protocol=handshake.PROTOCOL + 1).dial(served, "echo")
 
 
-async def test_both_ends_of_a_link_speak_the_highest_protocol_that_both_know(
+async def test_both_ends_negotiate_the_highest_common_protocol(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(handshake, "PROTOCOL", 3)
@@ -143,7 +143,7 @@ async def test_a_secret_too_short_is_refused() -> None:
 @pytest.mark.parametrize(
     "sent", [b"GET / HTTP/1.1\r\n\r\n" * 10, b"\x80\x04" * 100, b"HXL1" + b"\0" * 64, b""]
 )
-async def test_nothing_of_a_stranger_is_parsed(
+async def test_unauthenticated_input_is_never_parsed(
     served: Address, sent: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class Refusing:
@@ -161,7 +161,7 @@ async def test_nothing_of_a_stranger_is_parsed(
             assert await loop.sock_recv(stranger, 1) == b""
 
 
-async def test_a_dialer_that_says_nothing_is_hung_up_on(
+async def test_a_silent_connection_is_closed_after_the_handshake_timeout(
     served: Address, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(handshake, "HANDSHAKE_SECONDS", 0.05)
@@ -172,7 +172,7 @@ async def test_a_dialer_that_says_nothing_is_hung_up_on(
         assert await loop.sock_recv(stranger, 1) == b""
 
 
-async def test_what_is_written_waits_for_a_reader() -> None:
+async def test_a_slow_reader_applies_backpressure_to_the_writer() -> None:
     reading = asyncio.Event()
 
     async def slow(peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
@@ -206,7 +206,7 @@ def pair() -> tuple[handshake.FrameCipher, handshake.FrameCipher]:
     return dialing.finish(back), answering
 
 
-def test_a_frame_is_opened_once_and_only_in_its_turn() -> None:
+def test_replayed_reordered_and_reflected_frames_are_rejected() -> None:
     mine, theirs = pair()
     first, second = mine.seal(b"first")[4:], mine.seal(b"second")[4:]
     with pytest.raises(LinkRefused):
@@ -218,14 +218,14 @@ def test_a_frame_is_opened_once_and_only_in_its_turn() -> None:
         mine.open(second)
 
 
-def test_a_frame_of_one_connection_opens_in_no_other() -> None:
+def test_a_frame_from_another_connection_is_rejected() -> None:
     (mine, _), (_, theirs) = pair(), pair()
     with pytest.raises(LinkRefused):
         theirs.open(mine.seal(b"frame")[4:])
 
 
 @given(strategies.binary(max_size=200), strategies.integers(0), strategies.integers(1, 255))
-def test_a_changed_frame_is_refused(content: bytes, at: int, change: int) -> None:
+def test_a_tampered_frame_is_rejected(content: bytes, at: int, change: int) -> None:
     mine, theirs = pair()
     sealed = bytearray(mine.seal(content)[4:])
     sealed[at % len(sealed)] ^= change
@@ -234,13 +234,13 @@ def test_a_changed_frame_is_refused(content: bytes, at: int, change: int) -> Non
 
 
 @given(strategies.binary(max_size=100))
-def test_first_bytes_that_prove_nothing_are_refused(first: bytes) -> None:
+def test_an_unauthenticated_handshake_is_rejected(first: bytes) -> None:
     with pytest.raises(LinkRefused):
         respond_to_handshake(derive_key(SECRET), first)
 
 
 @given(strategies.integers(0, 67), strategies.integers(1, 255))
-def test_a_changed_handshake_is_refused(at: int, change: int) -> None:
+def test_a_tampered_handshake_is_rejected(at: int, change: int) -> None:
     dialing = InitiatorHandshake(derive_key(SECRET))
     first = bytearray(dialing.first)
     first[at] ^= change
@@ -248,7 +248,7 @@ def test_a_changed_handshake_is_refused(at: int, change: int) -> None:
         respond_to_handshake(derive_key(SECRET), bytes(first))
 
 
-def test_a_dialer_with_a_key_of_zeros_is_refused() -> None:
+def test_an_all_zero_public_key_is_rejected() -> None:
     head = handshake.MAGIC + bytes(32)
     proof = handshake._proof(derive_key(SECRET), b"dial", head)
     with pytest.raises(LinkRefused):
@@ -256,7 +256,7 @@ def test_a_dialer_with_a_key_of_zeros_is_refused() -> None:
 
 
 @pytest.mark.parametrize("greet", [lambda: b"", lambda: b"\xc1", lambda: msgspec.msgpack.encode(7)])
-async def test_a_greeting_that_is_none_is_refused(
+async def test_a_malformed_hello_closes_the_connection(
     served: Address, greet: Callable[[], bytes]
 ) -> None:
     loop = asyncio.get_running_loop()

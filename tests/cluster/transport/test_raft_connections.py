@@ -1,4 +1,4 @@
-"""Connections on the tick thread: frames whole and in order, and nothing waits for a slow reader."""
+"""Raft connections deliver complete frames in order, and never block on a slow reader."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def ends() -> Iterator[Ends]:
     made.other.close()
 
 
-def test_frames_arrive_whole_however_they_are_cut(ends: Ends) -> None:
+def test_fragmented_frames_are_reassembled(ends: Ends) -> None:
     sent = ends.theirs.seal(b"first") + ends.theirs.seal(b"") + ends.theirs.seal(b"x" * 1000)
     for at in range(0, len(sent), 7):
         ends.other.sendall(sent[at : at + 7])
@@ -72,7 +72,7 @@ def test_frames_arrive_whole_however_they_are_cut(ends: Ends) -> None:
     assert ends.heard == [b"first", b"", b"x" * 1000]
 
 
-def test_what_a_slow_reader_does_not_take_waits_and_arrives(ends: Ends) -> None:
+def test_frames_for_a_slow_reader_are_buffered_and_delivered(ends: Ends) -> None:
     frames = [bytes([at]) * 500_000 for at in range(8)]
     for frame in frames:
         assert ends.wires.send("1/b", frame)
@@ -95,7 +95,7 @@ def test_what_a_slow_reader_does_not_take_waits_and_arrives(ends: Ends) -> None:
 @pytest.mark.parametrize(
     "sent", [b"\xff" * 8, (FRAME_BYTES_MAX + 17).to_bytes(4, "big"), b"\0\0\0\x20" + b"x" * 32]
 )
-def test_what_is_no_frame_ends_the_connection(ends: Ends, sent: bytes) -> None:
+def test_a_malformed_frame_closes_the_connection(ends: Ends, sent: bytes) -> None:
     ends.other.sendall(sent)
     ends.poll(2)
     assert ends.events == ["connected 1/b", "ended 1/b"]
@@ -103,7 +103,7 @@ def test_what_is_no_frame_ends_the_connection(ends: Ends, sent: bytes) -> None:
     assert not ends.heard
 
 
-def test_a_newer_connection_ends_the_older(ends: Ends) -> None:
+def test_a_new_connection_replaces_the_previous_one(ends: Ends) -> None:
     """C11: the older one must deliver nothing any more."""
     other = Ends()
     mine, theirs = socket.socketpair()
@@ -118,7 +118,7 @@ def test_a_newer_connection_ends_the_older(ends: Ends) -> None:
     theirs.close()
 
 
-def test_silence_ends_a_connection_but_not_the_silence_of_who_was_held_up(
+def test_the_idle_timeout_ignores_a_local_pause(
     ends: Ends, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = time.monotonic()
@@ -133,7 +133,7 @@ def test_silence_ends_a_connection_but_not_the_silence_of_who_was_held_up(
     assert not ends.wires.has("1/b")
 
 
-def test_who_hangs_up_is_gone(ends: Ends) -> None:
+def test_a_disconnect_by_the_peer_is_reported(ends: Ends) -> None:
     ends.other.close()
     ends.poll(2)
     assert ends.events[-1] == "ended 1/b"

@@ -1,4 +1,4 @@
-"""What the hub of the browser tests holds: good packages, and ones whose authors mean harm."""
+"""Ordinary and malicious packages for the browser tests."""
 
 from __future__ import annotations
 

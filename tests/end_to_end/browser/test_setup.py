@@ -1,4 +1,4 @@
-"""The lines of the set-up page, pasted into the clients that they are for."""
+"""The setup page's snippets work in their clients."""
 
 from __future__ import annotations
 

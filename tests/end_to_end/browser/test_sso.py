@@ -1,4 +1,4 @@
-"""Signing in with the company's account, in a browser, at a real provider and three real nodes."""
+"""SSO in a browser, with a real provider and three nodes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Hearing of what happens, in a real browser: a chat room, a badge in a README, an invitation, mails."""
+"""Chat webhooks, private badges, invitations and email preferences in a browser."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""A hub in one file and back."""
+"""Tests of backups and restores."""

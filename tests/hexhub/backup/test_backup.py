@@ -1,4 +1,4 @@
-"""Backups: whole or refused, of one moment, restored with every key and byte."""
+"""Backups are consistent, detect damage, and restore every key and object."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ async def filled(tmp_path: Path) -> AsyncIterator[TestHub]:
         yield hub
 
 
-async def test_a_restored_hub_has_the_same_key_people_and_bytes(
+async def test_a_restore_preserves_the_signing_key_users_and_packages(
     filled: TestHub, tmp_path: Path
 ) -> None:
     mara = await filled.user("nils", password="correct horse battery")
@@ -84,7 +84,7 @@ async def test_a_restored_hub_has_the_same_key_people_and_bytes(
         assert (await same.publish(package("after", "1.0.0"))).status == 201
 
 
-async def test_what_is_published_while_a_backup_runs_does_not_tear_it(
+async def test_a_concurrent_publish_leaves_the_backup_consistent(
     filled: TestHub, tmp_path: Path
 ) -> None:
     mara = await filled.user("olga")
@@ -104,13 +104,13 @@ async def test_what_is_published_while_a_backup_runs_does_not_tear_it(
         assert (await hub.nobody.get("/api/packages/decimal")).status == 200
 
 
-async def test_a_backup_of_tables_alone_holds_no_objects(filled: TestHub, tmp_path: Path) -> None:
+async def test_a_tables_only_backup_contains_no_objects(filled: TestHub, tmp_path: Path) -> None:
     checked = read.verify(await backup(filled, tmp_path / "b", tables_only=True))
     assert checked.objects == 0
     assert checked.header.tables_only
 
 
-async def test_a_missing_object_is_named_and_the_rest_is_kept(
+async def test_a_backup_lists_a_missing_object_and_contains_the_others(
     filled: TestHub, tmp_path: Path
 ) -> None:
     kept = sorted((filled.folder / "data/storage").glob("??/*"))
@@ -120,7 +120,7 @@ async def test_a_missing_object_is_named_and_the_rest_is_kept(
     assert checked.objects == 1
 
 
-async def test_secrets_open_with_the_passphrase_and_nothing_else(
+async def test_only_the_passphrase_decrypts_the_root_secret(
     filled: TestHub, tmp_path: Path
 ) -> None:
     path = await backup(filled, tmp_path / "b")
@@ -136,7 +136,9 @@ async def test_secrets_open_with_the_passphrase_and_nothing_else(
     assert filled.hub.keys.root not in path.read_bytes()
 
 
-async def test_a_backup_without_secrets_holds_none(filled: TestHub, tmp_path: Path) -> None:
+async def test_a_backup_without_a_passphrase_omits_the_root_secret(
+    filled: TestHub, tmp_path: Path
+) -> None:
     path = await backup(filled, tmp_path / "b", passphrase=None)
     header, wrapped = read.read_header(path)
     assert (header.secrets, wrapped) == ("none", None)
@@ -145,7 +147,7 @@ async def test_a_backup_without_secrets_holds_none(filled: TestHub, tmp_path: Pa
     read.verify_root_secret(header, filled.hub.keys.root)
 
 
-async def test_a_fingerprint_that_is_not_the_key_s_is_refused_before_anything_is_written(
+async def test_a_mismatched_signing_key_fingerprint_is_rejected(
     filled: TestHub, tmp_path: Path
 ) -> None:
     import msgspec
@@ -166,7 +168,7 @@ async def test_a_restore_needs_an_empty_directory(filled: TestHub, tmp_path: Pat
 
 
 @pytest.mark.parametrize("step", [0, 1, 2, 3])
-async def test_a_restore_that_was_cut_off_starts_no_node_and_can_be_run_again(
+async def test_an_interrupted_restore_prevents_startup_and_can_be_repeated(
     filled: TestHub, tmp_path: Path, step: int
 ) -> None:
     path = await backup(filled, tmp_path / "b")
@@ -211,7 +213,7 @@ async def whole(filled: TestHub, tmp_path: Path) -> Path:
     max_examples=40, suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None
 )
 @given(cut=st.booleans(), millionths=st.integers(0, 999_999), bits=st.integers(1, 255))
-def test_a_backup_that_was_cut_or_changed_is_refused(
+def test_a_truncated_or_corrupt_backup_fails_verification(
     whole: Path, tmp_path: Path, cut: bool, millionths: int, bits: int
 ) -> None:
     body = bytearray(whole.read_bytes())
@@ -255,20 +257,22 @@ def link(name: str) -> tarfile.TarInfo:
         link("header.json"),
     ],
 )
-def test_a_stranger_s_archive_is_refused(tmp_path: Path, member: tarfile.TarInfo) -> None:
+def test_an_archive_that_is_not_a_backup_is_rejected(
+    tmp_path: Path, member: tarfile.TarInfo
+) -> None:
     path = archive(tmp_path / "x", (member, b"x"))
     for look in (read.verify, read.read_header):
         with pytest.raises(InvalidBackup):
             look(path)
 
 
-def test_a_file_that_is_no_archive_is_refused(tmp_path: Path) -> None:
+def test_a_non_archive_file_fails_verification(tmp_path: Path) -> None:
     (tmp_path / "x").write_text("no backup")
     with pytest.raises(InvalidBackup):
         read.verify(tmp_path / "x")
 
 
-def test_a_locked_secret_that_was_changed_does_not_open() -> None:
+def test_a_tampered_root_secret_cannot_be_decrypted() -> None:
     locked = secret.encrypt(b"r" * 32, PASSPHRASE, b"s" * 16, b"n" * 12)
     assert secret.decrypt(locked, PASSPHRASE) == b"r" * 32
     with pytest.raises(InvalidBackup):
@@ -278,7 +282,7 @@ def test_a_locked_secret_that_was_changed_does_not_open() -> None:
 # --- by the clock
 
 
-async def test_scheduled_backups_are_made_when_due_and_the_newest_are_kept(
+async def test_scheduled_backups_are_created_when_due_and_the_newest_are_retained(
     filled: TestHub, tmp_path: Path
 ) -> None:
     def schedule() -> DirectorySchedule:

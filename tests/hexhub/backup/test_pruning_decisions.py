@@ -92,7 +92,7 @@ async def test_only_a_member_adopts_a_directory_and_only_without_an_owner(
     assert claim.called == (state == "unclaimed" and is_member)
 
 
-async def test_pruning_retains_the_newest_complete_backup_and_the_one_just_made(
+async def test_pruning_retains_the_newest_complete_backup_and_the_current_one(
     tmp_path, monkeypatch
 ):
     headers = {

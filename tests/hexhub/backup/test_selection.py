@@ -26,7 +26,7 @@ NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
         "2026-01-31 04:00:00 -0800",
     ],
 )
-def test_time_formats(text):
+def test_equivalent_time_formats_parse_to_the_same_instant(text):
     assert catalog.parse_time(text) == NOON
 
 

@@ -38,7 +38,7 @@ async def check(node: Node, folder: Path, lock: bytes, *options: str) -> Output:
     )
 
 
-async def test_findings_are_told_and_end_a_build(node: Node, tmp_path: Path) -> None:
+async def test_check_prints_findings_and_fails_at_the_threshold(node: Node, tmp_path: Path) -> None:
     bad, good = mix_lock({"acorn": "1.0.0"}), mix_lock({"acorn": "1.2.0"})
     told = await check(node, tmp_path, bad)
     assert told.code == 0
@@ -53,7 +53,9 @@ async def test_findings_are_told_and_end_a_build(node: Node, tmp_path: Path) -> 
     assert sarif["runs"][0]["results"][0]["level"] == "error"
 
 
-async def test_what_cannot_be_checked_names_the_cause(node: Node, tmp_path: Path) -> None:
+async def test_an_invalid_lock_file_or_unreachable_hub_is_an_error(
+    node: Node, tmp_path: Path
+) -> None:
     wrong = await check(node, tmp_path, b"no lock file")
     assert wrong.code == FAILED
     assert "not a complete mix.lock, rebar.lock or manifest.toml" in wrong.err

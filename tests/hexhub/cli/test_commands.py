@@ -1,4 +1,4 @@
-"""The commands of the operator: what they print, and how they end (issue 2, item 6)."""
+"""The output and exit codes of operator commands."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ async def test_an_account_with_a_password_can_sign_in_and_is_verified(
 
 
 @pytest.mark.parametrize("stdin", [PASSWORD, PASSWORD + "\n", PASSWORD + "\r\n"])
-async def test_a_password_is_the_first_line_without_its_end(
+async def test_password_stdin_reads_the_first_line_without_its_newline(
     node: Node, name: str, stdin: str
 ) -> None:
     arguments = ["user", "create", name, "--email", f"{name}@example.org", "--password-stdin"]
@@ -139,7 +139,7 @@ async def test_an_account_is_suspended_and_resumed_with_its_keys(node: Node, nam
     assert (await browser.sign_in(name, PASSWORD)).status == 303
 
 
-async def test_a_password_is_set_or_linked(node: Node, name: str) -> None:
+async def test_user_password_sets_a_password_or_prints_a_reset_link(node: Node, name: str) -> None:
     await _user(node, name)
     done = await node("user", "password", name, "--password-stdin", stdin="another password\n")
     assert done.code == DONE
@@ -150,7 +150,9 @@ async def test_a_password_is_set_or_linked(node: Node, name: str) -> None:
 
 
 @pytest.mark.socket_only("demotes every other administrator, including the caller")
-async def test_the_last_administrator_stays(node: Node, name: str) -> None:
+async def test_the_last_administrator_cannot_be_demoted_disabled_or_suspended(
+    node: Node, name: str
+) -> None:
     await _user(node, name, "--admin")
     others = [
         entry["username"]
@@ -219,7 +221,7 @@ async def test_invalid_input_is_explained_and_exits_with_5(
         ("org", "create", "fine_name", "--admin", "nobody_here"),
     ],
 )
-async def test_what_is_not_there_exits_with_3(node: Node, arguments: tuple[str, ...]) -> None:
+async def test_a_missing_resource_exits_with_3(node: Node, arguments: tuple[str, ...]) -> None:
     missing = await node(*arguments)
     assert missing.code == NOT_FOUND
     assert missing.err.startswith("hexhub: ")
@@ -246,7 +248,7 @@ async def test_wrong_usage_exits_with_2(node: Node, arguments: tuple[str, ...]) 
     assert "Usage" in wrong.err
 
 
-async def test_a_key_is_made_listed_and_revoked(node: Node, name: str) -> None:
+async def test_a_key_is_created_listed_and_revoked(node: Node, name: str) -> None:
     await _user(node, name)
     made = await node("key", "create", "laptop", "--user", name)
     assert re.fullmatch(r"[0-9a-f]{32}\n", made.out)
@@ -262,9 +264,7 @@ async def test_a_key_is_made_listed_and_revoked(node: Node, name: str) -> None:
     assert (await node("key", "revoke", "laptop", "--user", name)).code == NOT_FOUND
 
 
-async def test_a_key_has_the_permissions_and_the_end_that_were_asked_for(
-    node: Node, name: str
-) -> None:
+async def test_a_key_has_the_requested_permissions_and_expiry(node: Node, name: str) -> None:
     await _user(node, name)
     await node("org", "create", f"org_{name}", "--admin", name)
     publisher = Person(
@@ -313,7 +313,7 @@ async def test_the_public_key_and_its_fingerprint_are_printed(node: Node) -> Non
     assert both["fingerprint"] == fingerprint.out.strip()
 
 
-async def test_routes_are_listed_with_who_may_call_them(node: Node) -> None:
+async def test_routes_are_listed_with_their_permissions(node: Node) -> None:
     lines = (await node("routes")).out.splitlines()
     listed = json.loads((await node("routes", "--json")).out)
     assert lines[0].split() == ["METHOD", "PATH", "PERMISSION"]
@@ -333,7 +333,7 @@ async def test_settings_are_shown_with_their_source_and_secrets_are_not(node: No
     assert "s" * 64 not in (await node("config", "show", SECRET_KEY_BASE="s" * 64)).out
 
 
-async def test_the_version_is_told(node: Node) -> None:
+async def test_version_prints_text_and_json(node: Node) -> None:
     assert (await node("version")).out == f"hexhub {__version__}\n"
     assert json.loads((await node("version", "--json")).out) == {"version": __version__}
 
@@ -345,7 +345,7 @@ async def test_a_wrong_setting_is_an_error_that_names_it(node: Node) -> None:
     assert "PORT" in wrong.err
 
 
-async def test_without_a_node_the_commands_say_so(tmp_path: Path) -> None:
+async def test_commands_report_an_unreachable_node(tmp_path: Path) -> None:
     environ = {"DATA_DIR": str(tmp_path), "UPSTREAM_ENABLED": "false"}
     for arguments in (("user", "list"), ("key", "list", "--user", "a"), ("public-key",)):
         alone = run(*arguments, environ=environ)
@@ -359,7 +359,7 @@ async def test_the_flag_wins_over_the_environment(node: Node, tmp_path: Path) ->
     assert done.code == DONE
 
 
-async def test_a_very_long_path_is_no_obstacle(tmp_path: Path) -> None:
+async def test_commands_work_with_a_very_long_data_directory_path(tmp_path: Path) -> None:
     folder = tmp_path / ("long" * 20) / ("path" * 20)
     async with operated(folder) as node:
         assert len(str(node.data_dir / "admin.sock")) > 108
@@ -367,7 +367,7 @@ async def test_a_very_long_path_is_no_obstacle(tmp_path: Path) -> None:
         assert "mara" in (await node("user", "list")).out
 
 
-async def test_every_change_by_the_operator_is_written_down(node: Node, name: str) -> None:
+async def test_operator_changes_are_recorded_in_the_audit_log(node: Node, name: str) -> None:
     await _user(node, name)
     await node("key", "create", "k", "--user", name)
     with node.hub.hub.store.view() as view:

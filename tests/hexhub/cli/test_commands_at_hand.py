@@ -1,4 +1,4 @@
-"""Every word of the command line is found where it lives, and without what it does not need."""
+"""Every command is registered, and is imported lazily."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import hexhub.cli
 from hexhub.cli import hexhub as root
 
 
-def test_every_command_that_a_module_declares_has_a_word() -> None:
+def test_every_declared_command_is_registered() -> None:
     modules = [
         import_module(each.name) for each in walk_packages(hexhub.cli.__path__, "hexhub.cli.")
     ]
@@ -20,7 +20,7 @@ def test_every_command_that_a_module_declares_has_a_word() -> None:
     assert declared == set(root.commands.values())
 
 
-def test_a_command_that_asks_a_node_does_not_import_one() -> None:
+def test_a_client_command_does_not_import_the_server() -> None:
     seen = "import sys; print('aiohttp' in sys.modules, 'hexhub.cli.security.rules' in sys.modules)"
     asked = "from hexhub.cli import hexhub; hexhub.commands['rules']; " + seen
     done = subprocess.run([sys.executable, "-c", asked], capture_output=True, text=True, check=True)

@@ -1,4 +1,4 @@
-"""What the doctor finds, each ill made on purpose: wrong clocks, keys, names, certificates, buckets."""
+"""`doctor` detects clock skew, and invalid keys, host names, certificates and buckets."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def upstream_at(moment: datetime) -> Iterator[str]:
         (-7200, "bad", "behind the local clock"),
     ],
 )
-def test_the_clock_is_compared_with_the_upstreams(
+def test_doctor_reports_clock_skew_against_the_upstream(
     tmp_path: Path, off: int, level: str, words: str
 ) -> None:
     with upstream_at(datetime.now(UTC) + timedelta(seconds=off)) as url:  # noqa: TID251
@@ -97,7 +97,7 @@ def test_the_clock_is_compared_with_the_upstreams(
     assert bool(clock.fix) == (level == "bad")
 
 
-def test_an_upstream_that_is_away_or_not_to_be_asked_is_no_fault_of_the_node(
+def test_an_unreachable_upstream_or_offline_mode_is_not_a_failure(
     tmp_path: Path,
 ) -> None:
     url = f"http://127.0.0.1:{free_ports(1)[0]}"
@@ -108,7 +108,7 @@ def test_an_upstream_that_is_away_or_not_to_be_asked_is_no_fault_of_the_node(
     assert only(checks_network.check_upstream(offline), "upstream").level == "ok"
 
 
-async def test_members_tell_how_far_their_clocks_are_off(tmp_path: Path) -> None:
+async def test_clock_offsets_between_members_are_measured(tmp_path: Path) -> None:
     def clock(ahead_s: float) -> Any:
         return lambda: datetime.now(UTC) + timedelta(seconds=ahead_s)  # noqa: TID251
 
@@ -123,7 +123,7 @@ async def test_members_tell_how_far_their_clocks_are_off(tmp_path: Path) -> None
         assert (await asking.measure_offsets())["n3"] is None
 
 
-def test_members_are_looked_at_one_by_one(tmp_path: Path) -> None:
+def test_doctor_reports_the_lag_clock_and_reachability_of_each_member(tmp_path: Path) -> None:
     (port,) = free_ports(1)
 
     def member(name: str, reachable: bool, address: str) -> dict[str, Any]:
@@ -157,7 +157,7 @@ def test_members_are_looked_at_one_by_one(tmp_path: Path) -> None:
     assert (found[2].level, "cannot connect to" in found[2].message) == ("bad", True)
 
 
-def test_a_key_file_that_others_read_or_that_is_another_key_is_named(tmp_path: Path) -> None:
+def test_doctor_reports_a_world_readable_or_mismatched_signing_key(tmp_path: Path) -> None:
     file = tmp_path / "key.pem"
     file.write_bytes(SIGNING_KEY.read_bytes())
     file.chmod(0o644)
@@ -177,7 +177,7 @@ def test_a_key_file_that_others_read_or_that_is_another_key_is_named(tmp_path: P
     assert only(checks_local.check_key_files(config), "keys").level == "bad"
 
 
-def test_a_certificate_for_another_name_is_named(tmp_path: Path) -> None:
+def test_doctor_reports_a_certificate_for_another_host(tmp_path: Path) -> None:
     cert, key = certificates.write(tmp_path, "hub.example.com")
     environ = {"TLS_CERT": str(cert), "TLS_KEY": str(key)}
     right = settings(tmp_path, HEXHUB_URL="https://hub.example.com", **environ)
@@ -206,7 +206,7 @@ def test_admin_networks_behind_any_proxy_range_are_reported(tmp_path: Path) -> N
         assert any("can claim" in each.message for each in findings) == reported
 
 
-def test_every_name_in_the_settings_is_looked_up(tmp_path: Path) -> None:
+def test_doctor_resolves_every_configured_host_name(tmp_path: Path) -> None:
     config = settings(
         tmp_path,
         HEXHUB_URL="http://localhost:4000",
@@ -225,7 +225,7 @@ def test_every_name_in_the_settings_is_looked_up(tmp_path: Path) -> None:
     }
 
 
-def test_tables_on_a_file_system_of_the_network_are_bad(
+def test_doctor_fails_for_tables_on_a_network_file_system(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(checks_local, "network_file_system", lambda folder: "nfs4")
@@ -234,7 +234,7 @@ def test_tables_on_a_file_system_of_the_network_are_bad(
     assert "nfs4" in found.message
 
 
-async def test_a_mail_server_is_tried_without_a_mail(tmp_path: Path) -> None:
+async def test_doctor_checks_smtp_without_sending_email(tmp_path: Path) -> None:
     async with mail_server() as mailbox:
         environ = {"SMTP_URL": f"smtp://mara:secret@127.0.0.1:{mailbox.port}"}
         refused = await asyncio.to_thread(
@@ -250,7 +250,7 @@ async def test_a_mail_server_is_tried_without_a_mail(tmp_path: Path) -> None:
     assert only(checks_network.check_smtp(settings(tmp_path)), "mail").level == "note"
 
 
-def test_a_bucket_that_cannot_be_used_is_said(
+def test_doctor_reports_an_unreachable_bucket(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(s3_client, "TRIES", 1)

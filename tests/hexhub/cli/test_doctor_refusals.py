@@ -1,4 +1,4 @@
-"""What the doctor says of members that refuse this node."""
+"""`doctor` reports members that reject this node."""
 
 from __future__ import annotations
 

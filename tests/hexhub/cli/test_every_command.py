@@ -1,4 +1,4 @@
-"""Rules that hold for every command: a help with exit codes, `--json`, completion, a place in `man`."""
+"""Every command has help, exit codes, `--json`, completion and a man page entry."""
 
 from __future__ import annotations
 
@@ -51,14 +51,14 @@ def takes_json(command: click.Command) -> bool:
     return any("--json" in parameter.opts for parameter in command.params)
 
 
-def test_every_command_that_prints_data_prints_json_when_asked() -> None:
+def test_every_command_that_prints_data_has_a_json_option() -> None:
     assert {words for words, command in ALL.items() if not takes_json(command)} == set(
         OTHER_FORMATS
     )
 
 
 @pytest.mark.parametrize("words", sorted(ALL))
-def test_every_command_says_what_it_does_and_how_it_ends(words: str) -> None:
+def test_the_help_of_every_command_has_a_summary_and_exit_codes(words: str) -> None:
     output = run(*words.split(), "--help", environ={})
     assert output.code == 0
     assert "xit code" in output.out
@@ -68,7 +68,7 @@ def test_every_command_says_what_it_does_and_how_it_ends(words: str) -> None:
             assert parameter.help, f"{words} {parameter.opts}"
 
 
-def test_the_manual_has_every_command_and_every_code() -> None:
+def test_the_man_page_lists_every_command_and_exit_code() -> None:
     page = render_man_page(hexhub).replace("\\-", "-")
     for words in ALL:
         assert f".SS hexhub {words}" in page
@@ -82,7 +82,7 @@ def completed(words: list[str], incomplete: str) -> set[str]:
     return {item.value for item in shell.get_completions(words, incomplete)}
 
 
-def test_every_word_and_option_is_completed() -> None:
+def test_shell_completion_offers_every_command_and_option() -> None:
     for words, command in ALL.items():
         *before, last = words.split()
         assert last in completed(before, last[:1]), words
@@ -97,7 +97,7 @@ def test_every_word_and_option_is_completed() -> None:
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
-def test_the_script_of_each_shell_is_one_that_it_reads(shell: str) -> None:
+def test_each_completion_script_has_valid_shell_syntax(shell: str) -> None:
     kind = get_completion_class(shell)
     assert kind is not None
     output = run("completion", shell, environ={})
@@ -114,7 +114,7 @@ async def node(tmp_path_factory: pytest.TempPathFactory, transport: str) -> Asyn
 
 
 @pytest.mark.asyncio(loop_scope="module")
-async def test_what_is_printed_for_programs_is_json(node: Node) -> None:
+async def test_json_output_is_valid_json(node: Node) -> None:
     tried = 0
     for words, command in ALL.items():
         bare = not any(parameter.required for parameter in command.params)

@@ -37,7 +37,7 @@ async def mara(node: Node) -> Person:
     return mara
 
 
-async def test_members_come_change_and_go(node: Node, mara: Person) -> None:
+async def test_organization_members_are_added_updated_and_removed(node: Node, mara: Person) -> None:
     added = await node("org", "member", "add", "forest", "olaf", "--role", "write")
     assert (added.code, added.out) == (DONE, "olaf has the write role in forest\n")
     changed = await node("org", "member", "role", "forest", "olaf", "admin", "--json")
@@ -76,14 +76,18 @@ async def test_a_package_and_a_version_are_removed_for_a_reason(node: Node, mara
     assert (gone.code, gone.err) == (NOT_FOUND, "hexhub: there is no package hexpm/acorn\n")
 
 
-async def test_a_package_moves(node: Node, mara: Person) -> None:
+async def test_package_move_transfers_a_package_to_another_repository(
+    node: Node, mara: Person
+) -> None:
     moved = await node("package", "move", "hexpm/acorn", "forest")
     assert moved.out == "hexpm/acorn is now forest/acorn\nOwners: mara\n"
     assert (await node.hub.nobody.get("/packages/acorn")).status == 404
     assert (await mara.get("/repos/forest/packages/acorn")).status == 200
 
 
-async def test_an_organization_is_looked_at_before_it_goes(node: Node, mara: Person) -> None:
+async def test_org_delete_previews_and_then_deletes_an_organization(
+    node: Node, mara: Person
+) -> None:
     assert (await node("org", "delete", "forest")).code == USAGE
     look = await node("org", "delete", "forest", "--dry-run")
     assert "packages: oak" in look.out
@@ -97,7 +101,7 @@ async def test_an_organization_is_looked_at_before_it_goes(node: Node, mara: Per
     assert (await mara.get("/repos/forest/packages/oak")).status == 404
 
 
-async def test_a_policy_is_put_from_a_file(node: Node, mara: Person, tmp_path: Path) -> None:
+async def test_a_policy_is_loaded_from_a_file(node: Node, mara: Person, tmp_path: Path) -> None:
     file = tmp_path / "policy.json"
     rules = {"repositories": [{"repository": "hexpm", "cooldown": "3d"}]}
     file.write_text(json.dumps(rules))
@@ -118,7 +122,7 @@ async def test_a_policy_is_put_from_a_file(node: Node, mara: Person, tmp_path: P
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-async def test_files_are_read_as_windows_saves_them(
+async def test_input_files_accept_windows_encodings_and_line_endings(
     node: Node, mara: Person, tmp_path: Path, encoding: str
 ) -> None:
     def save(name: str, text: str) -> str:
@@ -134,7 +138,7 @@ async def test_files_are_read_as_windows_saves_them(
     assert (await node("audit", "verify", audit)).code == DONE
 
 
-async def test_advisories_come_from_json_lines_and_zip(
+async def test_advisories_are_imported_from_json_lines_and_zip(
     node: Node, mara: Person, tmp_path: Path
 ) -> None:
     lines = tmp_path / "osv.jsonl"
@@ -161,7 +165,7 @@ async def test_advisories_come_from_json_lines_and_zip(
     assert (await node("advisory", "import", str(lines))).code == RULE
 
 
-async def test_networks_are_blocked_and_forgotten(node: Node) -> None:
+async def test_network_rules_are_added_listed_and_removed(node: Node) -> None:
     done = await node("network", "block", "192.0.2.0/24", "--reason", "a scanner")
     assert done.out == "192.0.2.0/24 is blocked\n"
     assert (await node("network", "unlimit", "198.51.100.7")).code == DONE
@@ -208,7 +212,7 @@ async def test_the_audit_log_is_exported_and_verified(
     assert (await node("audit", "export", "--since", "soon")).code != DONE
 
 
-async def test_a_quota_is_set_listed_and_taken_away(node: Node) -> None:
+async def test_a_quota_is_set_listed_and_removed(node: Node) -> None:
     assert (await node("quota", "list")).out == "no quotas\n"
     done = await node("quota", "set", "hexpm", "--bytes", "10G", "--packages", "500")
     assert (done.code, "of 10737418240 bytes" in done.out) == (0, True)

@@ -1,4 +1,4 @@
-"""What hands type by habit, and what they are told when they slip."""
+"""CLI conventions: help, confirmation prompts, suggestions and error messages."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ async def at_terminal(node: Node, typed: str, *arguments: str) -> Output:
         return await node(*arguments, stdin=typed)
 
 
-async def test_the_version_and_the_help_are_where_they_are_everywhere() -> None:
+async def test_the_version_option_and_help_command_follow_cli_conventions() -> None:
     assert run("--version", environ={}).out == f"hexhub {__version__}\n"
     assert run("help", environ={}).out == run("--help", environ={}).out
     assert "hexhub user create [OPTIONS] NAME" in run("help", "user", "create", environ={}).out
@@ -84,19 +84,21 @@ async def test_packages_are_listed_with_versions_owners_and_downloads(node: Node
         ("client remove nope", "there is no client nope"),
     ],
 )
-async def test_what_is_not_there_is_named(node: Node, command: str, words: str) -> None:
+async def test_a_not_found_error_names_the_missing_resource(
+    node: Node, command: str, words: str
+) -> None:
     output = await node(*command.split())
     assert (output.code, output.err) == (3, f"hexhub: {words}\n")
 
 
-async def test_who_is_no_member_is_named(node: Node) -> None:
+async def test_member_commands_report_a_non_member_or_unknown_user(node: Node) -> None:
     for command in ("org member role acme nora write", "org member add acme nobody"):
         output = await node(*command.split())
         assert output.code == 5
         assert output.err in ("hexhub: nora is not a member of acme\n", UNKNOWN)
 
 
-async def test_words_and_names_that_are_no_good_say_which_are(node: Node) -> None:
+async def test_an_invalid_permission_or_name_error_lists_the_valid_forms(node: Node) -> None:
     output = await node("key", "create", "ci", "--user", "mara", "--permission", "write")
     assert output.code == 5
     assert "must be one of " in output.err
@@ -116,7 +118,7 @@ async def test_words_and_names_that_are_no_good_say_which_are(node: Node) -> Non
         "key revoke laptop --user mara",
     ],
 )
-async def test_who_deletes_at_a_terminal_is_asked_and_may_look_first(
+async def test_destructive_commands_prompt_on_a_terminal_and_support_dry_run(
     node: Node, command: str
 ) -> None:
     said_no = await at_terminal(node, "n\n", *command.split())
@@ -130,7 +132,7 @@ async def test_who_deletes_at_a_terminal_is_asked_and_may_look_first(
     assert "nora" in (await node("user", "list")).out
 
 
-async def test_a_script_is_not_asked(tmp_path: Path) -> None:
+async def test_only_user_delete_needs_confirmation_without_a_terminal(tmp_path: Path) -> None:
     async with operated(tmp_path) as node:
         await node("user", "create", "mara", "--email", "mara@example.org")
         await node("key", "create", "laptop", "--user", "mara")
@@ -140,7 +142,7 @@ async def test_a_script_is_not_asked(tmp_path: Path) -> None:
         assert (await node("user", "delete", "mara", "--yes")).code == 0
 
 
-async def test_routes_are_found_once_for_a_source(tmp_path: Path) -> None:
+async def test_the_route_list_is_cached_until_the_source_changes(tmp_path: Path) -> None:
     environ = {"XDG_CACHE_HOME": str(tmp_path)}
     first = run("routes", environ=environ).out
     assert "/repos/{repository}/packages/{name}" in first
@@ -152,7 +154,7 @@ async def test_routes_are_found_once_for_a_source(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("command", ["serve", "serve --dry-run", "config check"])
-async def test_a_node_with_a_bucket_names_the_extra_that_it_lacks(
+async def test_s3_storage_without_its_extra_reports_the_missing_extra(
     command: str, tmp_path: Path
 ) -> None:
     bucket = {"STORAGE_TYPE": "s3", "S3_BUCKET": "hub", "DATA_DIR": str(tmp_path)}
@@ -166,14 +168,14 @@ async def test_a_node_with_a_bucket_names_the_extra_that_it_lacks(
 
 
 @pytest.mark.parametrize(("typed", "meant"), cli.MEANT.items())
-async def test_the_words_of_other_programs_lead_to_ours(typed: str, meant: str) -> None:
+async def test_command_names_from_other_tools_get_a_suggestion(typed: str, meant: str) -> None:
     output = run(typed, environ={})
     assert output.code == 2
     assert f"Did you mean 'hexhub {meant}'?" in output.err
     assert run(*meant.split(), "--help", environ={}).code == 0
 
 
-async def test_paths_are_taken_from_where_they_are_typed(
+async def test_relative_paths_resolve_against_the_working_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -187,7 +189,7 @@ async def test_paths_are_taken_from_where_they_are_typed(
 
 
 @pytest.mark.socket_only("tests the discovery of a local node")
-async def test_the_health_of_a_node_is_asked_where_it_listens(node: Node) -> None:
+async def test_health_uses_the_port_of_the_running_node(node: Node) -> None:
     """`serve --port` in one terminal, `health` in another."""
     there = RunningNode("hex_hub1", 1, "127.0.0.1", 9, "http://localhost:9", str(node.data_dir))
     with patch("hexhub.local.nodes.nodes", return_value=[there]):
@@ -195,6 +197,8 @@ async def test_the_health_of_a_node_is_asked_where_it_listens(node: Node) -> Non
         assert "127.0.0.1, port 10:" in (await node("health", PORT="10")).err
 
 
-async def test_the_last_administrator_is_named_to_the_operator(node: Node) -> None:
+async def test_deleting_the_last_organization_administrator_is_refused_with_a_reason(
+    node: Node,
+) -> None:
     refused = await node("user", "delete", "mara", "--yes")
     assert "mara is the last administrator of the organization acme" in refused.err

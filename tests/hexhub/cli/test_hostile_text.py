@@ -1,4 +1,4 @@
-"""What users wrote, on an operator's terminal."""
+"""The CLI escapes control characters in user text."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
         yield opened
 
 
-async def test_no_text_of_a_user_is_obeyed_by_a_terminal(node: Node) -> None:
+async def test_control_characters_in_user_text_are_escaped(node: Node) -> None:
     listed = await node("key", "list", "--user", "mara")
     assert SEEN in listed.out
     assert len(listed.out.splitlines()) == 2
@@ -55,5 +55,5 @@ async def test_a_policy_is_listed_in_one_line(node: Node) -> None:
     assert len(listed.out.splitlines()) == 2
 
 
-def test_errors_are_shown_like_values() -> None:
+def test_control_characters_in_errors_are_escaped() -> None:
     assert str(printing.Failed("no \x1b[2J\nhere")) == "no \\x1b[2J\nhere"

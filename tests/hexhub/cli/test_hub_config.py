@@ -1,4 +1,4 @@
-"""The hub as a file: written, applied, planned, and taken back."""
+"""Exporting, planning, applying and pruning hub.yaml."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ async def exported(node: Node) -> str:
     return printed.out
 
 
-async def test_a_file_makes_what_an_export_writes(node: Node, tmp_path: Path) -> None:
+async def test_an_applied_file_equals_its_export(node: Node, tmp_path: Path) -> None:
     assert await exported(node) == "{}\n"
     file = kept(tmp_path, WHOLE)
     planned = await node("apply", "-f", file, "--dry-run", "--exit-code", CHAT_HOOK=CHAT)
@@ -133,7 +133,9 @@ async def test_a_file_makes_what_an_export_writes(node: Node, tmp_path: Path) ->
     assert (again.code, again.out) == (0, "nothing to change\n")
 
 
-async def test_files_are_read_as_people_mean_them(node: Node, tmp_path: Path) -> None:
+async def test_apply_accepts_human_readable_sizes_and_ambiguous_yaml_names(
+    node: Node, tmp_path: Path
+) -> None:
     assert (await node("apply", "-f", kept(tmp_path, TYPED))).code == 0
     found = json.loads((await node("export", "--json")).out)
     assert found["organizations"]["acme"]["members"] == {"mara": "admin", "yes": "write"}
@@ -158,7 +160,7 @@ async def test_files_are_read_as_people_mean_them(node: Node, tmp_path: Path) ->
         ("hooks:\n  a: {url: 'https://x.example', active: maybe}\n", 2, "must be true or false"),
     ],
 )
-async def test_a_mistake_is_named_and_nothing_is_done(
+async def test_an_invalid_file_is_reported_and_changes_nothing(
     node: Node, tmp_path: Path, text: str, code: int, said: str
 ) -> None:
     refused = await node("apply", "-f", kept(tmp_path, text))
@@ -167,7 +169,7 @@ async def test_a_mistake_is_named_and_nothing_is_done(
     assert await exported(node) == "{}\n"
 
 
-async def test_only_what_a_file_named_is_pruned(node: Node, tmp_path: Path) -> None:
+async def test_prune_removes_only_managed_items(node: Node, tmp_path: Path) -> None:
     await node("org", "create", "acme", "--admin", "mara")
     await node("rules", "deny", "by_hand")
     members = "organizations: {acme: {members: {mara: admin, tomas: read}}}\n"
@@ -187,7 +189,9 @@ async def test_only_what_a_file_named_is_pruned(node: Node, tmp_path: Path) -> N
 HOOKS = "organizations: {acme: {members: {mara: admin}, hooks: {chat: {%s}}}}"
 
 
-async def test_secrets_are_needed_only_where_they_change(node: Node, tmp_path: Path) -> None:
+async def test_apply_requires_a_secret_only_when_its_reference_changes(
+    node: Node, tmp_path: Path
+) -> None:
     file = kept(tmp_path, HOOKS % "url: {env: CHAT_HOOK}, secret: {file: ci.secret}")
     assert (await node("apply", "-f", file, CHAT_HOOK=CHAT)).code == 0
     assert CHAT not in await exported(node) + (await node("audit", "export")).out
@@ -202,7 +206,7 @@ async def test_secrets_are_needed_only_where_they_change(node: Node, tmp_path: P
     assert (refused.code, "the variable OTHER is not set" in refused.err) == (5, True)
 
 
-async def test_a_hook_made_by_hand_is_in_the_file(node: Node, tmp_path: Path) -> None:
+async def test_a_manually_created_webhook_is_exported(node: Node, tmp_path: Path) -> None:
     await node("org", "create", "acme", "--admin", "mara")
     await node("hook", "add", CHAT, "--org", "acme")
     text = await exported(node)
@@ -210,7 +214,9 @@ async def test_a_hook_made_by_hand_is_in_the_file(node: Node, tmp_path: Path) ->
     assert (await node("apply", "-f", kept(tmp_path, text))).out == "nothing to change\n"
 
 
-async def test_a_folder_is_one_set_up(node: Node, tmp_path: Path) -> None:
+async def test_apply_merges_the_files_of_a_directory_and_rejects_duplicates(
+    node: Node, tmp_path: Path
+) -> None:
     kept(tmp_path / "hub", "organizations: {acme: {members: {mara: admin}}}\n", "acme.yaml")
     kept(tmp_path / "hub", '{"organizations": {"acme": {"seats": 5}}}', "seats.json")
     assert (await node("apply", "-f", str(tmp_path / "hub"))).code == 0
@@ -253,7 +259,9 @@ BY_HAND = (
 )
 
 
-async def test_an_export_makes_the_same_hub_again(node: Node, tmp_path: Path) -> None:
+async def test_an_export_reproduces_the_configuration_on_a_new_hub(
+    node: Node, tmp_path: Path
+) -> None:
     """Also a new one, where nobody has an account and no package is there."""
     mara = await node.hub.key("mara", "api")
     assert (await mara.publish(package("acorn"))).status == 201

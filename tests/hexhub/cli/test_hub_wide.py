@@ -34,7 +34,9 @@ def test_every_listed_command_exists_and_uses_operator_routes():
         ("storage stats", {}, None),
     ],
 )
-def test_selection(machine, monkeypatch, command, first, target):
+def test_a_hub_wide_command_selects_a_node_only_within_one_cluster(
+    machine, monkeypatch, command, first, target
+):
     def request(folder, *_, **__):
         if (own := first if folder.name == "a" else {}) is None:
             raise TimeoutError

@@ -1,4 +1,4 @@
-"""`hexhub import hub`: another hub's packages, checked against its key; a second run goes on."""
+"""`hexhub import hub` verifies another hub's packages against its key, and can resume."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def _age(tx: Transaction, package: str, version: str, moment: datetime) -> None:
     tx.put(msgspec.structs.replace(release, created_at=moment))
 
 
-async def test_names_versions_bytes_owners_retirements_and_docs_come_over(two: Two) -> None:
+async def test_import_copies_releases_owners_retirements_and_docs(two: Two) -> None:
     bodies = {version: package("decimal", version) for version in ("1.0.0", "1.10.0", "1.9.0-rc.1")}
     for body in (*bodies.values(), package("ecto")):
         assert (await two.mara.publish(body)).status == 201
@@ -130,7 +130,7 @@ async def test_names_versions_bytes_owners_retirements_and_docs_come_over(two: T
     assert "docs imported" not in report["counts"]
 
 
-async def test_a_private_organization_comes_with_a_key_and_not_without(two: Two) -> None:
+async def test_importing_a_private_organization_requires_a_key(two: Two) -> None:
     await two.source.organization("acme", two.mara)
     await two.node.hub.organization("ours", Person(two.node.hub, "zoe", None))
     body = package("secret_sauce")
@@ -150,7 +150,7 @@ async def test_a_private_organization_comes_with_a_key_and_not_without(two: Two)
     assert (await two.node.hub.nobody.get("/tarballs/secret_sauce-1.0.0.tar")).status == 404
 
 
-async def test_a_registry_that_another_key_signed_brings_nothing(two: Two) -> None:
+async def test_a_registry_signed_with_another_key_is_not_imported(two: Two) -> None:
     await two.mara.publish(package("signed"))
     done = await two.node(
         "import", "hub", two.source.url, "--fingerprint", "SHA256:other", "--user", "zoe"
@@ -166,7 +166,7 @@ async def test_a_registry_that_another_key_signed_brings_nothing(two: Two) -> No
     assert (await two.node.hub.nobody.get("/api/packages/signed")).status == 404
 
 
-async def test_a_tarball_that_is_not_what_is_signed_is_left_out_and_named(
+async def test_a_tarball_with_a_wrong_checksum_is_skipped_and_reported(
     two: Two, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for body in (package("changed"), package("same")):
@@ -186,9 +186,7 @@ async def test_a_tarball_that_is_not_what_is_signed_is_left_out_and_named(
     assert report["counts"]["release imported"] == 1
 
 
-async def test_what_was_cut_off_goes_on_where_it_ended(
-    two: Two, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_an_interrupted_import_resumes(two: Two, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(5):
         await two.mara.publish(package("longer", f"1.{number}.0"))
     real, asked = source_client.SourceClient.tarball, 0
@@ -212,7 +210,7 @@ async def test_what_was_cut_off_goes_on_where_it_ended(
 
 
 @pytest.mark.parametrize("fault", ["503", "reset", "truncate"])
-async def test_a_server_that_fails_for_a_moment_is_asked_again(
+async def test_a_transient_source_failure_is_retried(
     two: Two, monkeypatch: pytest.MonkeyPatch, fault: str
 ) -> None:
     monkeypatch.setattr(source_client, "WAIT_S", 0.01)
@@ -237,7 +235,7 @@ async def test_a_server_that_fails_for_a_moment_is_asked_again(
     assert got.body == package(name)
 
 
-async def test_a_hub_that_mirrors_an_upstream_gives_its_own_by_its_shelf(
+async def test_import_from_a_merged_repository_copies_only_hosted_packages(
     two: Two, tmp_path: Path, upstream_keys: tuple[Path, Path]
 ) -> None:
     async with mirroring(tmp_path, upstream_keys) as pair:
@@ -260,7 +258,7 @@ async def test_a_hub_that_mirrors_an_upstream_gives_its_own_by_its_shelf(
     assert (await two.node.hub.nobody.get("/api/packages/moss")).status == 404
 
 
-async def test_a_key_never_goes_over_the_network_in_clear(two: Two) -> None:
+async def test_an_api_key_is_never_sent_over_plain_http(two: Two) -> None:
     done = await two.node(
         "import",
         "hub",
@@ -275,7 +273,7 @@ async def test_a_key_never_goes_over_the_network_in_clear(two: Two) -> None:
     assert "unencrypted" in done.err
 
 
-async def test_a_key_must_be_named_that_vouches_for_it_all(two: Two) -> None:
+async def test_import_requires_a_fingerprint_or_public_key(two: Two) -> None:
     done = await two.node("import", "hub", two.source.url, "--user", "zoe")
     assert done.code == 2
     assert "--fingerprint" in done.err

@@ -1,4 +1,4 @@
-"""The manual page holds every command with its options, and roff reads it without a complaint."""
+"""The man page lists every command and option, and is valid roff."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_every_command_and_option_is_on_the_page() -> None:
 
 
 @pytest.mark.release
-def test_roff_takes_the_page() -> None:
+def test_groff_renders_the_man_page_without_macro_errors() -> None:
     require("groff")
     done = subprocess.run(
         ["groff", "-man", "-Tutf8", "-ww", "-z"],

@@ -1,4 +1,4 @@
-"""Commands about rules of repositories and kept copies, against a hub in this process."""
+"""Rule and mirror commands against an in-process hub."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ async def place(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncIterat
             yield Place(node, between, tmp_path / "node" / "data")
 
 
-async def test_rules_are_set_told_and_taken_back_for_a_repository(place: Place) -> None:
+async def test_repository_rules_are_added_listed_and_removed(place: Place) -> None:
     node = place.node
     said = await node("rules", "deny", "core", "--version", "< 2.0.0", "--repository", "acme")
     assert (said.code, said.out) == (DONE, "Added rule 'deny core < 2.0.0' for acme\n")
@@ -75,7 +75,7 @@ async def test_rules_are_set_told_and_taken_back_for_a_repository(place: Place) 
     assert (gone.code, gone.out) == (DONE, "Removed rule 'deny core < 2.0.0' for acme\n")
 
 
-async def test_a_licence_is_denied_by_command_and_tried_before(
+async def test_a_license_rule_is_previewed_added_and_explained(
     place: Place, tmp_path: Path
 ) -> None:
     node, lock = place.node, tmp_path / "mix.lock"
@@ -104,7 +104,7 @@ async def test_a_release_is_explained_by_the_rules_of_its_repository(place: Plac
     assert (await node("rules", "explain", "nowhere/core", "1.0.0")).code == NOT_FOUND
 
 
-async def test_a_lock_file_is_judged_release_by_release_by_repository(
+async def test_rules_test_evaluates_each_locked_release_in_its_repository(
     place: Place, tmp_path: Path
 ) -> None:
     lock = tmp_path / "mix.lock"
@@ -146,7 +146,7 @@ async def test_rules_test_recognizes_private_packages_of_rebar3_and_gleam(
         assert (tried.code, "refused by 'deny core'" in tried.out) == (RULE, True), tried
 
 
-async def test_what_rules_hold_back_is_not_fetched_ahead_and_the_exit_code_tells(
+async def test_prefetch_skips_blocked_releases_and_exits_with_an_error(
     place: Place, tmp_path: Path
 ) -> None:
     lock = tmp_path / "rebar.lock"
@@ -175,7 +175,7 @@ async def test_what_rules_hold_back_is_not_fetched_ahead_and_the_exit_code_tells
     assert (await node("mirror", "add", "--lock", str(lock))).code == FAILED
 
 
-async def test_a_copy_that_was_damaged_is_found_evicted_and_fetched_again(place: Place) -> None:
+async def test_a_damaged_cached_file_is_detected_evicted_and_refetched(place: Place) -> None:
     node, path = place.node, "tarballs/pine-1.0.0.tar"
     body = await place.fetch(path)
     assert (await node("mirror", "verify")).out.endswith("0 damaged\n")
@@ -201,7 +201,9 @@ def _is(file: Path, body: bytes) -> bool:
     return file.stat().st_size == len(body) and file.read_bytes() == body
 
 
-async def test_what_is_longest_unused_goes_first_and_the_registry_stays(place: Place) -> None:
+async def test_quota_eviction_removes_unused_tarballs_first_and_retains_registry_entries(
+    place: Place,
+) -> None:
     node = place.node
     for name in ("pine", "oak"):
         await place.fetch(f"tarballs/{name}-1.0.0.tar")
@@ -219,7 +221,7 @@ async def test_what_is_longest_unused_goes_first_and_the_registry_stays(place: P
     assert [row["path"] for row in left] == ["packages/oak"]
 
 
-async def test_stats_tell_what_was_answered_refused_and_asked(place: Place) -> None:
+async def test_mirror_stats_count_responses_refusals_and_upstream_requests(place: Place) -> None:
     node = place.node
     await node("rules", "deny", "oak")
     await node.hub.nobody.get("/tarballs/oak-1.0.0.tar")
@@ -261,7 +263,7 @@ async def test_an_import_hides_no_package_of_the_upstream(place: Place, tmp_path
     assert (await place.node.hub.nobody.get("/packages/pine")).status == 200
 
 
-async def test_an_import_tells_of_names_that_nobody_could_look_up(
+async def test_an_import_reports_names_that_it_could_not_check_upstream(
     place: Place, tmp_path: Path
 ) -> None:
     mirror = place.node.hub.hub.mirror
@@ -299,7 +301,7 @@ async def test_builds_of_otp_cross_an_air_gap_whatever_their_size(
     assert (await place.node.hub.nobody.get(f"/{folder}/OTP-27.3.tar.gz")).body == otp
 
 
-async def test_a_release_that_the_upstream_removed_is_told_by_every_command(place: Place) -> None:
+async def test_mirror_commands_report_a_release_that_the_upstream_removed(place: Place) -> None:
     await place.fetch("tarballs/pine-1.0.0.tar")
     mirror = place.node.hub.hub.mirror
     assert mirror is not None

@@ -1,4 +1,4 @@
-"""Every command that a page of docs/ shows is one, with the options that it shows."""
+"""Every command and option in docs/ exists."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LINES = sorted(
 
 
 @pytest.mark.parametrize("line", LINES)
-def test_a_line_of_the_docs_is_a_command(line: str) -> None:
+def test_each_documented_command_and_option_exists(line: str) -> None:
     words = shlex.split(line, comments=True)[1:]
     if words[0] == "--hub":
         words = words[2:]
@@ -39,5 +39,5 @@ def test_a_line_of_the_docs_is_a_command(line: str) -> None:
     assert {word.partition("=")[0] for word in words if word.startswith("--")} <= options, line
 
 
-def test_there_are_such_lines() -> None:
+def test_command_examples_are_found_in_the_docs() -> None:
     assert len(LINES) > 15

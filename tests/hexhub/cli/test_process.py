@@ -1,4 +1,4 @@
-"""A node as a process: its socket, its files, and what it refuses to start on."""
+"""A node process: its socket, file permissions and startup errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A long command shows a bar on a terminal, a line now and then elsewhere, and no more than that."""
+"""Progress is a bar on a terminal, and periodic lines elsewhere."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Clock:
         return self.now
 
 
-def test_a_terminal_sees_a_bar_that_goes_away() -> None:
+def test_a_terminal_shows_a_progress_bar_and_clears_it() -> None:
     screen, clock = Screen(), Clock()
     progress = Progress("objects", screen, clock)
     progress.show(15, 30, ", 7 bytes copied")
@@ -40,7 +40,7 @@ def test_a_terminal_sees_a_bar_that_goes_away() -> None:
     ]
 
 
-def test_a_log_sees_a_line_now_and_then() -> None:
+def test_progress_is_logged_periodically_without_a_terminal() -> None:
     log, clock = io.StringIO(), Clock()
     progress = Progress("objects", log, clock)
     for second in range(12):
@@ -51,7 +51,7 @@ def test_a_log_sees_a_line_now_and_then() -> None:
     assert LINE_EVERY_S == 5.0
 
 
-def test_who_interrupts_long_work_hears_how_far_it_came(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupted_command_reports_its_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(**_: object) -> None:
         for item in progress.track(["a", "b", "c"], "tarballs"):
             if item == "c":

@@ -173,7 +173,7 @@ async def test_a_move_carries_deny_rules_and_managed_items(scene):
     assert await scene.fetch("hexpm/billing") == 200
 
 
-async def test_a_removal_says_when_the_name_is_lost(scene):
+async def test_a_removal_warns_when_the_name_becomes_unusable(scene):
     await scene.publish("acme/billing", "1.1.0")
     for version, is_last in (("1.1.0", False), ("1.0.0", True)):
         line = f"package remove acme/billing {version} --reason test"
@@ -183,7 +183,7 @@ async def test_a_removal_says_when_the_name_is_lost(scene):
     assert (await scene.publish("acme/billing", "2.0.0")).status == 422
 
 
-async def test_only_the_first_release_of_a_public_package_says_that_it_is_public(scene):
+async def test_only_the_first_public_release_has_a_visibility_notice(scene):
     releases = ("hexpm/fresh", "1.0.0"), ("hexpm/fresh", "1.1.0"), ("acme/other", "1.0.0")
     responses = [await scene.publish(*each) for each in releases]
     assert ["is now a public" in each.headers.get("X-Hex-Message", "") for each in responses] == [

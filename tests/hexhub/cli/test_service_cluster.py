@@ -74,7 +74,7 @@ def build(machine, dns, monkeypatch):
         ),
     ],
 )
-def test_settings(build, listed, environment, expected):
+def test_the_install_plan_derives_the_cluster_settings(build, listed, environment, expected):
     settings = build(listed, environment).settings
     assert {name: settings.get(name) for name in expected} == expected
 
@@ -119,7 +119,7 @@ def test_a_copy_from_a_ring_gets_this_machines_values(build):
         ({"environment": "CLUSTER_NODES=a@one,\\\nb@two\n"}, "cannot be edited safely"),
     ],
 )
-def test_refusals(build, given, message):
+def test_invalid_cluster_options_are_refused_without_changes(build, given, message):
     with pytest.raises(Failed, match=f"nothing was changed: .*{message}"):
         build(**given)
 
@@ -144,7 +144,7 @@ def test_a_linked_environment_file_is_refused(build, machine):
         build()
 
 
-def test_port_checks():
+def test_an_unreachable_peer_or_occupied_port_is_refused():
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))
         peer = Peer("b", *other.getsockname())

@@ -1,4 +1,4 @@
-"""`hexhub sso`: what groups of the company's accounts give here."""
+"""`hexhub sso`: group mappings and deprovisioning status."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path) -> None:
         assert json.loads((await node("sso", "list", "--json")).out) == []
 
 
-async def test_what_is_wrong_is_said(tmp_path: Path) -> None:
+async def test_an_invalid_group_mapping_is_reported_with_its_exit_code(tmp_path: Path) -> None:
     async with operated(tmp_path) as node:
         for words, code, said in (
             (("map", "dev"), 2, "acme:write, or --admin"),
@@ -67,7 +67,7 @@ async def test_what_is_wrong_is_said(tmp_path: Path) -> None:
             assert (output.code, said in output.err) == (code, True), (words, output)
 
 
-async def test_people_with_many_groups_are_no_obstacle(tmp_path: Path) -> None:
+async def test_sso_map_handles_users_with_a_thousand_groups(tmp_path: Path) -> None:
     """A transaction has a greatest size, which the names of some people's groups exceed together."""
     async with operated(tmp_path) as node:
         hub = node.hub.hub

@@ -528,7 +528,9 @@ def is_reported(output):
 
 @pytest.mark.release
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.line)
-async def test_the_effect_holds_or_the_output_says_that_it_does_not(scene, case, monkeypatch):
+async def test_a_command_with_a_mistyped_name_takes_effect_or_reports_the_miss(
+    scene, case, monkeypatch
+):
     for target in dict.fromkeys(target for _, target in case.names):
         if callable(case.prepare):
             await case.prepare(scene, target)

@@ -1,4 +1,4 @@
-"""`hexhub hook` and `hexhub org invitation`: made, tried and removed from the command line."""
+"""`hexhub hook` and `hexhub org invitation`."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ async def test_a_hook_is_added_tested_and_removed(tmp_path: Path) -> None:
         assert (await node("hook", "add", "ftp://x")).code != 0
 
 
-async def test_the_line_that_is_printed_tries_the_hook_of_an_organization(tmp_path: Path) -> None:
+async def test_the_suggested_command_tests_an_organization_webhook(tmp_path: Path) -> None:
     async with (
         operated(tmp_path) as node,
         receiver() as inbox,
@@ -48,7 +48,7 @@ async def test_the_line_that_is_printed_tries_the_hook_of_an_organization(tmp_pa
         assert (unknown.code, "use --org for an organization" in unknown.err) == (3, True)
 
 
-async def test_somebody_is_invited(tmp_path: Path) -> None:
+async def test_an_invitation_is_sent_listed_and_withdrawn(tmp_path: Path) -> None:
     async with operated(tmp_path) as node:
         await node.hub.organization("acme", await node.hub.user("mara"))
         sent = await node("org", "invitation", "send", "acme", "nia@example.org")

@@ -1,4 +1,4 @@
-"""What is read from a file is what the rows say, whatever happened to either meanwhile."""
+"""Derived values that are loaded from a cache file always match the tables."""
 
 from __future__ import annotations
 
@@ -60,7 +60,9 @@ def drop(tx: Transaction, name: str, version: str) -> None:
     tx.delete(row)
 
 
-async def test_only_what_changed_is_made_again(hub: TestHub, mara: Person, tmp_path: Path) -> None:
+async def test_only_changed_packages_are_recomputed(
+    hub: TestHub, mara: Person, tmp_path: Path
+) -> None:
     store, path = hub.hub.store, tmp_path / "derived" / "values"
     for name in ("ash", "elm", "oak"):
         for version in ("1.0.0", "1.1.0"):
@@ -80,7 +82,7 @@ async def test_only_what_changed_is_made_again(hub: TestHub, mara: Person, tmp_p
     assert await derived(store, path) == (set(), wanted)
 
 
-async def test_a_release_in_the_place_of_another_is_noticed(
+async def test_a_replaced_release_invalidates_the_saved_value(
     hub: TestHub, mara: Person, tmp_path: Path
 ) -> None:
     store, path = hub.hub.store, tmp_path / "values"
@@ -92,7 +94,7 @@ async def test_a_release_in_the_place_of_another_is_noticed(
 
 
 @pytest.mark.parametrize("damage", ["flipped", "cut", "empty", "other version"])
-async def test_a_file_that_is_not_whole_or_not_ours_is_made_again(
+async def test_a_corrupt_or_foreign_cache_file_is_rebuilt(
     hub: TestHub, mara: Person, tmp_path: Path, damage: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     store, path = hub.hub.store, tmp_path / "values"
@@ -109,7 +111,7 @@ async def test_a_file_that_is_not_whole_or_not_ours_is_made_again(
     assert await derived(store, path) == (set(), {"ash": ("1.0.0",)})
 
 
-async def test_a_file_is_written_again_before_the_log_forgets_its_entry(
+async def test_the_cache_file_is_rewritten_before_its_log_entry_is_truncated(
     hub: TestHub, mara: Person, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     store, path = hub.hub.store, tmp_path / "values"
@@ -125,7 +127,7 @@ async def test_a_file_is_written_again_before_the_log_forgets_its_entry(
     assert (await derived(store, path))[0] == set()
 
 
-async def test_rows_of_another_history_are_read(tmp_path: Path) -> None:
+async def test_a_cache_file_from_another_log_history_is_ignored(tmp_path: Path) -> None:
     """As after a restore: the same number of rows may have changed at the same entries."""
     path, found = tmp_path / "values", []
     for version in ("1.0.0", "2.0.0"):
@@ -139,7 +141,7 @@ async def test_rows_of_another_history_are_read(tmp_path: Path) -> None:
     assert found[0] == found[1]
 
 
-async def test_a_catalogue_from_the_file_is_the_same(
+async def test_a_saved_catalog_equals_the_computed_one(
     hub: TestHub, mara: Person, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     today = hub.hub.now().date()
@@ -158,7 +160,7 @@ async def test_a_catalogue_from_the_file_is_the_same(
     assert len(found[1][0]) == 2
 
 
-async def test_registry_lists_from_the_file_are_the_same(
+async def test_saved_registry_lists_equal_the_computed_ones(
     hub: TestHub, mara: Person, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Also with an advisory: it changes neither a release nor what the file was made from."""

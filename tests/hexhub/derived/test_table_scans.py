@@ -1,4 +1,4 @@
-"""Reading whole tables in turns: nothing that moves meanwhile is missed, and others get their turn."""
+"""Batched table scans yield to other tasks, and miss no concurrent change."""
 
 from __future__ import annotations
 
@@ -60,14 +60,14 @@ def remove(tx: Any, name: str) -> None:
             tx.delete(row)
 
 
-async def test_rows_come_in_order_and_others_get_their_turn(hub: TestHub) -> None:
+async def test_a_scan_yields_ordered_batches(hub: TestHub) -> None:
     for name in ("a", "b", "c"):
         await hub.hub.store.transact(put, name)
     found = [[row.name for row in rows] async for rows in table_scans.rows(hub.hub.store, Package)]
     assert found == [["a"], ["b"], ["c"]]
 
 
-async def test_a_part_of_a_table_is_read_as_at_once(hub: TestHub) -> None:
+async def test_a_batched_scan_equals_a_single_scan(hub: TestHub) -> None:
     """Keys of one owner may have the same name, when all but one are revoked."""
     store = hub.hub.store
     mara = await hub.user("mara")
@@ -84,7 +84,7 @@ async def test_a_part_of_a_table_is_read_as_at_once(hub: TestHub) -> None:
     assert await table_scans.collect_rows(store, Key, "user:nobody", index="owner") == []
 
 
-async def test_a_pointer_that_moves_behind_the_reading_is_not_missed(
+async def test_an_object_reference_that_moves_during_a_scan_is_found(
     hub: TestHub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A package renamed from a row not yet read to one already read keeps its tarball."""
@@ -120,7 +120,7 @@ class _Stepped:
         return (yield from self._coroutine.__await__())
 
 
-async def test_values_are_those_of_the_rows_whatever_happens_meanwhile(hub: TestHub) -> None:
+async def test_derived_values_include_changes_during_a_refresh(hub: TestHub) -> None:
     store = hub.hub.store
     told: dict[tuple[str, str], str] = {}
 
@@ -151,7 +151,7 @@ async def test_values_are_those_of_the_rows_whatever_happens_meanwhile(hub: Test
     assert derived.values == told == {(PUBLIC, "a"): "A", (PUBLIC, "c"): "C"}
 
 
-async def test_after_a_snapshot_everything_is_read_again_and_what_is_gone_is_dropped(
+async def test_full_invalidation_reloads_values_and_drops_deleted_packages(
     hub: TestHub,
 ) -> None:
     store = hub.hub.store
@@ -177,7 +177,7 @@ async def test_after_a_snapshot_everything_is_read_again_and_what_is_gone_is_dro
     assert gone == [(PUBLIC, "a")]
 
 
-async def test_a_package_that_cannot_be_read_is_tried_again(hub: TestHub) -> None:
+async def test_a_package_that_cannot_be_read_is_retried(hub: TestHub) -> None:
     store = hub.hub.store
     broken = True
 

@@ -1,4 +1,4 @@
-"""Long lists made in short turns."""
+"""Building long lists in time slices."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hexhub.schema import User
 from tests.hexhub.hubs import TestHub
 
 
-async def test_other_work_goes_on_while_a_list_is_made() -> None:
+async def test_gather_yields_to_other_tasks_between_slices() -> None:
     seen: list[str] = []
 
     async def others() -> None:
@@ -29,11 +29,11 @@ async def test_other_work_goes_on_while_a_list_is_made() -> None:
     await task
 
 
-async def test_a_short_list_takes_one_turn() -> None:
+async def test_gather_returns_a_list_that_fits_one_slice() -> None:
     assert await time_slices.gather(range(5), turn_s=60.0) == [0, 1, 2, 3, 4]
 
 
-async def test_what_is_read_for_each_item_comes_in_its_order(hub: TestHub) -> None:
+async def test_sliced_reads_preserve_the_input_order(hub: TestHub) -> None:
     for name in ("mara", "tomas", "vera"):
         await hub.user(name)
     names = ["vera", "nobody", "mara", "tomas"]

@@ -49,7 +49,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("own", "peer", "avoided", "unready"), CASES.values(), ids=CASES)
-def test_essential_work(own, peer, avoided, unready):
+def test_storage_failures_determine_avoidance_and_readiness(own, peer, avoided, unready):
     found = verdict(a=voter(storage=own), b=voter(storage=peer))
     assert found.substitutes("a", "storage") == ({"b"} if avoided else set())
     assert bool(found.unready_reason("a")) == unready

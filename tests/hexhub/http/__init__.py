@@ -1,1 +1,1 @@
-"""Tests of what every site shares: requests, negotiation, bodies, answers."""
+"""Tests of the shared HTTP layer: requests, negotiation, bodies and responses."""

@@ -1,4 +1,4 @@
-"""Connections that are slow, broken, or say nothing at all."""
+"""Slow, malformed and idle HTTP connections."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
 @pytest.mark.parametrize("sent", [b"", b"G", b"GET /api HTTP/1.1\r\nhost: h\r\n", b"\x16\x03\x01"])
-async def test_a_head_that_does_not_come_ends_the_connection(
+async def test_incomplete_request_headers_time_out(
     hub: TestHub, sent: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(server, "HEAD_S", 0.1)
@@ -22,7 +22,7 @@ async def test_a_head_that_does_not_come_ends_the_connection(
         assert await connection.closed()
 
 
-async def test_a_head_that_drips_ends_the_connection_too(
+async def test_slowly_sent_request_headers_time_out(
     hub: TestHub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(server, "HEAD_S", 0.2)
@@ -40,7 +40,9 @@ async def test_a_head_that_drips_ends_the_connection_too(
             pytest.fail("the hub went on listening")
 
 
-async def test_one_who_was_answered_may_stay(hub: TestHub, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_header_timeout_does_not_close_a_keep_alive_connection(
+    hub: TestHub, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(server, "HEAD_S", 0.1)
     for path in ("/names", "/api"):
         async with wire(hub.url) as connection:
@@ -63,7 +65,7 @@ async def test_a_connection_serves_many_requests(hub: TestHub) -> None:
             assert (await connection.answer()).status == status
 
 
-async def test_requests_may_be_sent_without_waiting(hub: TestHub) -> None:
+async def test_pipelined_requests_are_served_in_order(hub: TestHub) -> None:
     async with wire(hub.url) as connection:
         for path in ("/names", "/api", "/names", "/versions"):
             connection.head("GET", path)
@@ -101,7 +103,7 @@ async def test_requests_may_be_sent_without_waiting(hub: TestHub) -> None:
         "bytes",
     ],
 )
-async def test_what_is_no_request_is_400_and_ends_the_connection(
+async def test_a_malformed_request_is_400_and_closes_the_connection(
     hub: TestHub, request_bytes: bytes
 ) -> None:
     async with wire(hub.url) as connection:
@@ -113,7 +115,7 @@ async def test_what_is_no_request_is_400_and_ends_the_connection(
     assert (await hub.nobody.get("/api")).status == 200
 
 
-async def test_the_cookies_of_a_sign_on_proxy_fit(hub: TestHub) -> None:
+async def test_large_sso_proxy_cookies_are_accepted(hub: TestHub) -> None:
     """They are sent to every host of the domain, and no page is lost for them."""
     cookies = "; ".join(f"sso_{at}={'k' * 3000}" for at in range(4))
     answer = await hub.nobody.get("/packages", Cookie=cookies, Accept="text/html")
@@ -121,7 +123,7 @@ async def test_the_cookies_of_a_sign_on_proxy_fit(hub: TestHub) -> None:
 
 
 @pytest.mark.parametrize("header", ["cookie: sso=", "bad header secret"])
-async def test_what_is_refused_is_not_said_again(hub: TestHub, header: str) -> None:
+async def test_an_oversized_header_is_not_echoed_in_the_error(hub: TestHub, header: str) -> None:
     """Error pages end up in logs and tickets."""
     async with wire(hub.url) as connection:
         connection.send(f"GET / HTTP/1.1\r\n{header}{'secret' * 8000}\r\n\r\n".encode())
@@ -129,7 +131,7 @@ async def test_what_is_refused_is_not_said_again(hub: TestHub, header: str) -> N
     assert (answer.status, b"secret" in answer.body) == (400, False)
 
 
-async def test_a_request_of_http_1_0_is_answered_with_a_length(hub: TestHub) -> None:
+async def test_an_http_1_0_response_is_not_chunked(hub: TestHub) -> None:
     """Clients that speak HTTP/1.0 cannot read chunks."""
     for path in ("/names", "/public_key", "/api"):
         async with wire(hub.url) as connection:
@@ -140,7 +142,7 @@ async def test_a_request_of_http_1_0_is_answered_with_a_length(hub: TestHub) -> 
             assert await connection.closed()
 
 
-async def test_many_clients_that_hang_up_do_not_hurt(hub: TestHub, mara: Person) -> None:
+async def test_aborted_connections_do_not_affect_later_requests(hub: TestHub, mara: Person) -> None:
     for number in range(50):
         async with wire(hub.url) as connection:
             if number % 2:

@@ -1,4 +1,4 @@
-"""Headers of answers: CORS, caching, conditions, ids, challenges."""
+"""Response headers: CORS, caching, conditional requests, request IDs and challenges."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ async def test_a_user_agent_is_required_on_the_api_and_nowhere_else(hub: TestHub
         assert await ask(path) == 200
 
 
-async def test_an_origin_is_answered_for_anyone_but_not_where_requests_are_cut_off(
+async def test_cors_allows_any_origin_except_on_rejected_requests(
     hub: TestHub, mara: Person
 ) -> None:
     allowed = await hub.nobody.get("/api/packages/acorn", Origin="https://a.example")
@@ -77,7 +77,7 @@ async def test_an_origin_is_answered_for_anyone_but_not_where_requests_are_cut_o
         ("/api/keys/test", None, "private, max-age=60", True),
     ],
 )
-async def test_what_may_be_cached_and_is_tagged(
+async def test_cacheable_resources_have_cache_control_and_an_etag(
     hub: TestHub, mara: Person, path: str, anonymous: str | None, known: str, has_date: bool
 ) -> None:
     for caller, expected in ((hub.nobody, anonymous), (mara, known)):
@@ -92,7 +92,7 @@ async def test_what_may_be_cached_and_is_tagged(
 
 
 @pytest.mark.parametrize("path", ["/api/keys", "/api/packages/acorn/owners"])
-async def test_other_resources_are_private_and_without_a_tag(mara: Person, path: str) -> None:
+async def test_other_resources_are_private_and_have_no_etag(mara: Person, path: str) -> None:
     answer = await mara.get(path)
     assert answer.headers["Cache-Control"] == "private, max-age=60"
     assert "ETag" not in answer.headers
@@ -114,7 +114,7 @@ async def test_index_credential_tests_and_errors_are_never_cached(
 @pytest.mark.parametrize(
     "path", ["/api/packages", "/api/packages/acorn", "/api/packages/acorn/releases/1.0.0"]
 )
-async def test_a_copy_that_is_current_is_304(hub: TestHub, path: str) -> None:
+async def test_a_matching_etag_returns_304(hub: TestHub, path: str) -> None:
     first = await hub.nobody.get(path)
     tag = first.headers["ETag"]
     bare = tag.strip('"')
@@ -131,13 +131,13 @@ async def test_a_copy_that_is_current_is_304(hub: TestHub, path: str) -> None:
     assert headed.status == 304
 
 
-async def test_tags_differ_between_formats(hub: TestHub) -> None:
+async def test_etags_differ_between_formats(hub: TestHub) -> None:
     json = await hub.nobody.get("/api/packages/acorn")
     erlang = await hub.nobody.get("/api/packages/acorn", Accept=ERLANG)
     assert json.headers["ETag"] != erlang.headers["ETag"]
 
 
-async def test_dates_are_conditions_where_there_is_one(hub: TestHub) -> None:
+async def test_if_modified_since_applies_only_with_last_modified(hub: TestHub) -> None:
     path = "/api/packages/acorn"
     first = await hub.nobody.get(path)
     date, tag = first.headers["Last-Modified"], first.headers["ETag"]
@@ -162,12 +162,12 @@ async def test_dates_are_conditions_where_there_is_one(hub: TestHub) -> None:
         "Mon, 01 Jan 2001 00:00:00 +9999",
     ],
 )
-async def test_a_date_that_is_none_or_odd_is_no_reason_to_fail(hub: TestHub, date: str) -> None:
+async def test_an_invalid_if_modified_since_is_ignored(hub: TestHub, date: str) -> None:
     answer = await hub.nobody.get("/api/packages/acorn", If_Modified_Since=date)
     assert answer.status == 200
 
 
-async def test_a_request_id_comes_back_when_it_has_the_right_length(hub: TestHub) -> None:
+async def test_a_request_id_is_echoed_only_if_its_length_is_valid(hub: TestHub) -> None:
     for given in ("a" * 20, "b" * 200):
         answer = await hub.nobody.get("/api", X_Request_Id=given)
         assert answer.headers["X-Request-Id"] == given
@@ -182,7 +182,7 @@ async def test_a_request_id_comes_back_when_it_has_the_right_length(hub: TestHub
     assert len(seen) == 9
 
 
-async def test_an_answer_is_not_compressed_unless_asked_for(hub: TestHub) -> None:
+async def test_a_response_is_not_compressed_without_accept_encoding(hub: TestHub) -> None:
     for path in ("/api/packages/acorn", "/packages/acorn", "/tarballs/acorn-1.0.0.tar"):
         assert "Content-Encoding" not in (await hub.nobody.get(path)).headers
 
@@ -216,7 +216,7 @@ async def test_registry_and_key_are_never_content_encoded(hub: TestHub) -> None:
         ("", "invalid API key"),
     ],
 )
-async def test_every_401_says_why_and_has_one_challenge(
+async def test_every_401_has_a_reason_and_one_challenge(
     hub: TestHub, authorization: str, message: str
 ) -> None:
     async with wire(hub.url) as connection:
@@ -226,13 +226,15 @@ async def test_every_401_says_why_and_has_one_challenge(
     assert answer.headers["WWW-Authenticate"] == "Basic realm=hex"
 
 
-async def test_a_missing_credential_says_so(hub: TestHub) -> None:
+async def test_a_missing_credential_is_reported_in_the_401(hub: TestHub) -> None:
     answer = await hub.nobody.get("/api/keys")
     assert answer.value == {"status": 401, "message": "missing authentication information"}
     assert answer.headers["WWW-Authenticate"] == "Basic realm=hex"
 
 
-async def test_a_key_may_come_raw_or_behind_bearer(hub: TestHub, mara: Person) -> None:
+async def test_a_key_is_accepted_with_or_without_the_bearer_prefix(
+    hub: TestHub, mara: Person
+) -> None:
     for authorization in (
         mara.authorization,
         f"Bearer {mara.authorization}",
@@ -242,9 +244,7 @@ async def test_a_key_may_come_raw_or_behind_bearer(hub: TestHub, mara: Person) -
         assert (await caller.get("/api/users/me")).value["username"] == "mara"
 
 
-async def test_a_user_agent_that_is_not_text_is_kept_as_far_as_it_is(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_a_stored_user_agent_is_sanitized_and_truncated(hub: TestHub, mara: Person) -> None:
     secret = (await mara.post("/api/keys", {"name": "odd-agent"})).value["secret"]
     async with wire(hub.url) as connection:
         connection.head(

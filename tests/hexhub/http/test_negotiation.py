@@ -1,4 +1,4 @@
-"""Formats of answers and requests."""
+"""Content negotiation for requests and responses."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ async def test_the_accept_header_chooses_the_format(
     assert answer.value["keys_url"].endswith("/keys")
 
 
-async def test_without_an_accept_header_it_is_json(hub: TestHub) -> None:
+async def test_the_default_response_format_is_json(hub: TestHub) -> None:
     answer = await hub.nobody.get("/api")
     assert answer.headers["Content-Type"] == JSON_TYPE
 
@@ -160,7 +160,7 @@ def _tags(data: bytes) -> set[int]:
     return found
 
 
-async def test_erlang_answers_hold_only_tags_and_atoms_that_clients_read(mara: Person) -> None:
+async def test_erlang_responses_hold_only_tags_and_atoms_that_clients_read(mara: Person) -> None:
     answers = [
         await mara.get(path, Accept=ERLANG)
         for path in ("/api/packages/acorn", "/api/packages/acorn/releases/1.0.0", "/api/users/me")
@@ -169,7 +169,7 @@ async def test_erlang_answers_hold_only_tags_and_atoms_that_clients_read(mara: P
     assert all(_tags(answer.body) <= allowed for answer in answers)
 
 
-async def test_the_example_of_an_error_in_erlang_is_byte_for_byte(hub: TestHub) -> None:
+async def test_an_erlang_error_matches_the_documented_bytes(hub: TestHub) -> None:
     answer = await hub.nobody.get("/api", Accept=f"{ERLANG};q=0")
     assert answer.status == 406
     refused = erlang_external.encode({"status": 404, "message": None})
@@ -190,13 +190,13 @@ async def test_dates_have_microseconds_in_json_and_seconds_in_erlang(mara: Perso
     assert erlang == json[:19] + "Z"
 
 
-async def test_no_value_is_nil_in_erlang(mara: Person) -> None:
+async def test_null_is_encoded_as_nil_in_erlang(mara: Person) -> None:
     answer = await mara.get("/api/packages/acorn/releases/1.0.0", Accept=ERLANG)
     assert answer.value["retirement"] is None
     assert b"\x77\x03nil" in answer.body
 
 
-async def test_answers_without_a_body_have_no_content_type(mara: Person) -> None:
+async def test_responses_without_a_body_have_no_content_type(mara: Person) -> None:
     answer = await mara.post(
         "/api/packages/acorn/releases/1.0.0/retire", {"reason": "other"}, headers={"Accept": ERLANG}
     )
@@ -219,7 +219,7 @@ async def _key(mara: Person, content_type: str, data: bytes) -> Answer:
         ("application/vnd.hex+erlang", erlang_external.encode({"name": "k"})),
     ],
 )
-async def test_the_content_type_says_how_a_body_is_read(
+async def test_the_content_type_selects_the_body_parser(
     mara: Person, content_type: str, body: bytes
 ) -> None:
     answer = await _key(mara, content_type, body)
@@ -239,7 +239,7 @@ async def test_the_content_type_says_how_a_body_is_read(
         ("", b'{"name":"k"}'),
     ],
 )
-async def test_a_body_that_is_no_map_or_not_read_holds_no_parameter(
+async def test_a_non_map_or_unparsed_body_supplies_no_parameters(
     mara: Person, content_type: str, body: bytes
 ) -> None:
     answer = await _key(mara, content_type, body)
@@ -303,7 +303,7 @@ async def test_atoms_in_requests_are_taken_as_their_text(mara: Person) -> None:
         ("application/json", 1_000_001, False),
     ],
 )
-async def test_a_parsed_body_has_a_limit(
+async def test_an_oversized_parsed_body_is_413(
     mara: Person, content_type: str, size: int, refused: bool
 ) -> None:
     answer = await _key(mara, content_type, b" " * size)
@@ -314,7 +314,7 @@ async def test_a_parsed_body_has_a_limit(
         assert answer.status == 400
 
 
-async def test_a_body_in_chunks_has_the_same_limit(hub: TestHub, mara: Person) -> None:
+async def test_an_oversized_chunked_body_is_413(hub: TestHub, mara: Person) -> None:
     async with wire(hub.url) as connection:
         connection.head(
             "POST",
@@ -356,7 +356,9 @@ VALUES = st.recursive(
 
 @settings(deadline=None)
 @given(VALUES, st.sampled_from([negotiation.JSON, negotiation.ERLANG]), st.integers(0, 3))
-async def test_a_value_in_pieces_is_the_encoded_value(value: object, format: str, few: int) -> None:
+async def test_chunked_encoding_equals_whole_value_encoding(
+    value: object, format: str, few: int
+) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(negotiation, "FEW", few)
         assert b"".join(negotiation.encode_chunks(value, format)) == negotiation.encode(

@@ -31,12 +31,12 @@ def assert_permanent(answer, caplog):
     assert "transaction too large" in caplog.text
 
 
-async def test_api(mara, lower_limit, caplog):
+async def test_an_oversized_api_transaction_is_a_permanent_error(mara, lower_limit, caplog):
     lower_limit()
     assert_permanent(await mara.post("/api/keys", {"name": "new"}), caplog)
 
 
-async def test_web_form(hub, lower_limit, caplog):
+async def test_an_oversized_form_transaction_is_a_permanent_error(hub, lower_limit, caplog):
     await hub.user("mara", password=PASSWORD)
     browser = Browser(hub)
     await browser.sign_in("mara", PASSWORD)
@@ -45,7 +45,7 @@ async def test_web_form(hub, lower_limit, caplog):
     assert_permanent(page.answer, caplog)
 
 
-async def test_scim(tmp_path, lower_limit, caplog):
+async def test_an_oversized_scim_transaction_is_a_permanent_error(tmp_path, lower_limit, caplog):
     async with directing(tmp_path) as directory:
         lower_limit()
         user = {"schemas": [USER], "userName": "lee@acme.example", "externalId": "1"}

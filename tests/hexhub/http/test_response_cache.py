@@ -1,4 +1,4 @@
-"""With the cache, without it and with readers the same bytes go over the wire, however asked."""
+"""Responses are identical with the cache, without it, and from reader processes."""
 
 from __future__ import annotations
 
@@ -230,7 +230,7 @@ def compared(loop: Loop, data: st.DataObject) -> None:
 
 @settings(max_examples=100, deadline=None, derandomize=True)
 @given(st.data())
-def test_the_same_bytes_with_it_without_it_and_from_readers(
+def test_cached_uncached_and_reader_responses_are_identical(
     loop: Loop, data: st.DataObject
 ) -> None:
     compared(loop, data)
@@ -277,11 +277,11 @@ def test_a_response_is_reused_only_for_equivalent_headers(loop, path, variants):
 
 @settings(max_examples=30, deadline=None, derandomize=True)
 @given(no_requests())
-def test_the_same_bytes_to_what_is_no_request(loop: Loop, sent: bytes) -> None:
+def test_malformed_requests_get_identical_responses_in_every_mode(loop: Loop, sent: bytes) -> None:
     loop.all(sent, last=b"")
 
 
-async def test_a_body_that_nobody_asked_for_gives_the_same(faces: Faces) -> None:
+async def test_a_get_with_a_body_gets_identical_responses_in_every_mode(faces: Faces) -> None:
     request = head("GET", "/packages/acorn", "Content-Length: 3")
     for _ in range(3):
         assert (await faces.all(request + b"abc", (len(request),))).startswith(b"HTTP/1.1 200 ")
@@ -290,14 +290,18 @@ async def test_a_body_that_nobody_asked_for_gives_the_same(faces: Faces) -> None
 @pytest.mark.long
 @settings(max_examples=3000, deadline=None, derandomize=True)
 @given(st.data())
-def test_the_same_bytes_for_many_more_requests(loop: Loop, data: st.DataObject) -> None:
+def test_many_random_requests_get_identical_responses_in_every_mode(
+    loop: Loop, data: st.DataObject
+) -> None:
     compared(loop, data)
 
 
 @pytest.mark.parametrize(
     "step", [11, pytest.param(1, marks=pytest.mark.long)], ids=["some cuts", "every cut"]
 )
-async def test_a_known_request_that_is_cut_gives_the_same(faces: Faces, step: int) -> None:
+async def test_a_fragmented_request_gets_identical_responses_in_every_mode(
+    faces: Faces, step: int
+) -> None:
     for path in ("/packages/acorn", "/repos/acme/packages/hidden"):
         request = head("GET", path, "Accept: */*", f"Authorization: {faces.mara.authorization}")
         for _ in range(3):
@@ -306,7 +310,7 @@ async def test_a_known_request_that_is_cut_gives_the_same(faces: Faces, step: in
             assert (await faces.all(request, (cut,))).startswith(b"HTTP/1.1 200 ")
 
 
-async def test_a_known_answer_is_sent_again_and_counted(faces: Faces) -> None:
+async def test_cache_hits_count_as_downloads(faces: Faces) -> None:
     for _ in range(3):
         assert (await faces.hub.nobody.get("/tarballs/acorn-1.0.0.tar")).status == 200
     assert (await faces.hub.nobody.request("HEAD", "/tarballs/acorn-1.0.0.tar")).status == 200
@@ -338,14 +342,14 @@ async def test_a_replaced_tarball_is_never_sent_again(faces: Faces) -> None:
     assert (await faces.hub.nobody.get(path)).body == second
 
 
-async def test_a_conditional_request_is_answered_304_again_and_again(faces: Faces) -> None:
+async def test_repeated_conditional_requests_return_304(faces: Faces) -> None:
     etag = (await faces.hub.nobody.get("/packages/acorn")).headers["ETag"]
     request = head("GET", "/packages/acorn", f"If-None-Match: {etag}")
     for _ in range(3):
         assert (await faces.all(request)).startswith(b"HTTP/1.1 304 ")
 
 
-async def test_a_request_hidden_in_a_header_is_none(faces: Faces) -> None:
+async def test_a_request_embedded_in_a_header_is_not_served(faces: Faces) -> None:
     await faces.all(head("GET", "/packages/acorn"))
     start = b"GET /names HTTP/1.1\r\nHost: hub\r\nX-Odd: "
     await faces.all(start + head("GET", "/packages/acorn"), (len(start),))

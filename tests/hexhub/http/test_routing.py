@@ -1,4 +1,4 @@
-"""Which route a request finds, and in which order it is judged."""
+"""Route matching, parameters and the order of request checks."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def acorn(mara: Person) -> None:
         "/api/packages/%61corn",
     ],
 )
-async def test_a_path_is_found_however_its_slashes_are_written(hub: TestHub, path: str) -> None:
+async def test_redundant_slashes_in_a_path_are_ignored(hub: TestHub, path: str) -> None:
     async with wire(hub.url) as connection:
         connection.head("GET", path)
         answer = await connection.answer()
@@ -46,7 +46,7 @@ async def test_a_path_is_found_however_its_slashes_are_written(hub: TestHub, pat
     assert answer.value["name"] == "acorn"
 
 
-async def test_a_whole_address_as_the_target_is_understood(hub: TestHub) -> None:
+async def test_an_absolute_url_is_accepted_as_the_request_target(hub: TestHub) -> None:
     async with wire(hub.url) as connection:
         connection.head("GET", f"{hub.url}/api")
         answer = await connection.answer()
@@ -93,7 +93,7 @@ async def test_an_unknown_path_or_verb_is_404_and_never_405(
     assert "Allow" not in answer.headers
 
 
-async def test_an_unknown_path_is_404_before_anything_about_the_caller_is_judged(
+async def test_an_unknown_path_is_404_before_authentication(
     hub: TestHub,
 ) -> None:
     wrong = Person(hub, None, "no such key")
@@ -162,7 +162,7 @@ async def test_head_of_metrics_has_no_body(hub: TestHub) -> None:
     assert (answer.status, answer.body) == (200, b"")
 
 
-async def test_a_post_may_name_another_verb(mara: Person) -> None:
+async def test_the_method_parameter_overrides_post(mara: Person) -> None:
     made = await mara.post("/api/keys", {"name": "extra"})
     answer = await mara.post("/api/keys/extra", {"_method": "DELETE"})
     assert made.status == 201
@@ -197,7 +197,7 @@ async def test_a_nul_in_path_or_query_is_400(mara: Person) -> None:
         assert (answer.status, answer.value["message"]) == (400, "Bad request")
 
 
-async def test_a_request_is_judged_in_the_order_of_the_contract(hub: TestHub) -> None:
+async def test_request_checks_run_in_the_documented_order(hub: TestHub) -> None:
     """Each step wins over the ones after it."""
 
     async def status(path: str, **headers: str) -> int:
@@ -219,7 +219,7 @@ async def test_a_request_is_judged_in_the_order_of_the_contract(hub: TestHub) ->
     assert await status(NUL) == 401
 
 
-async def test_a_malformed_body_is_400_even_where_nothing_is(mara: Person) -> None:
+async def test_a_malformed_body_is_400_even_on_an_unknown_path(mara: Person) -> None:
     answer = await mara.post(
         "/api/nothing", data=b"{", headers={"Content-Type": "application/json"}
     )
@@ -227,7 +227,7 @@ async def test_a_malformed_body_is_400_even_where_nothing_is(mara: Person) -> No
 
 
 @pytest.mark.parametrize("header", [{}, {"authorization": ""}])
-async def test_a_version_that_is_none_is_400_before_the_caller_is_judged(
+async def test_an_invalid_version_is_400_before_authorization(
     mara: Person, hub: TestHub, header: dict[str, str]
 ) -> None:
     for caller in (mara, hub.nobody):
@@ -243,7 +243,7 @@ async def test_a_bad_credential_fails_public_reads_too(hub: TestHub) -> None:
     assert answer.headers["WWW-Authenticate"] == "Basic realm=hex"
 
 
-async def test_two_credentials_count_as_none(hub: TestHub) -> None:
+async def test_duplicate_authorization_headers_are_treated_as_anonymous(hub: TestHub) -> None:
     async with wire(hub.url) as connection:
         connection.send(
             b"GET /api/packages HTTP/1.1\r\nhost: h\r\nuser-agent: a\r\n"

@@ -1,4 +1,4 @@
-"""Large objects arrive whole, whatever the client's pace, and one that leaves harms nobody."""
+"""Large downloads with slow, stalled and disconnecting clients."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ async def test_a_large_tarball_arrives_whole(hub: TestHub, mara: Person) -> None
         assert answer.body == data
 
 
-async def test_many_at_once_arrive_whole(hub: TestHub, mara: Person) -> None:
+async def test_concurrent_large_downloads_are_complete(hub: TestHub, mara: Person) -> None:
     data = await published(mara)
     answers = await asyncio.gather(*(hub.nobody.get(PATH) for _ in range(8)))
     assert all(answer.body == data for answer in answers)
@@ -66,7 +66,7 @@ async def test_a_slow_client_gets_every_byte(hub: TestHub, mara: Person) -> None
     assert await slow_client(hub) == data
 
 
-async def test_a_part_of_a_large_tarball(hub: TestHub, mara: Person) -> None:
+async def test_a_range_request_returns_part_of_a_large_tarball(hub: TestHub, mara: Person) -> None:
     data = await published(mara)
     answer = await hub.nobody.get(PATH, Range="bytes=1000000-2999999")
     assert answer.status == 206
@@ -75,7 +75,7 @@ async def test_a_part_of_a_large_tarball(hub: TestHub, mara: Person) -> None:
     assert last.body == data[-5:]
 
 
-async def test_a_client_that_takes_nothing_is_let_go(
+async def test_a_stalled_client_is_disconnected(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     data = await published(mara)
@@ -85,7 +85,7 @@ async def test_a_client_that_takes_nothing_is_let_go(
     assert hub.faults == []
 
 
-async def test_a_client_that_leaves_is_no_fault(hub: TestHub, mara: Person) -> None:
+async def test_a_client_disconnect_logs_no_error(hub: TestHub, mara: Person) -> None:
     data = await published(mara)
     await slow_client(hub, stop_after=100_000)
     assert (await hub.nobody.get(PATH)).body == data

@@ -1,4 +1,4 @@
-"""A node that reaches no leader: what is read by old rights, and what a revocation says of it."""
+"""Stale permissions on a node without a leader, and the warnings after a revocation."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ GUARDED = {
 UNKNOWN = "0123456789abcdef" * 2
 
 
-def test_no_page_about_accounts_and_rights_goes_by_old_ones() -> None:
+def test_account_and_permission_routes_never_use_stale_permissions() -> None:
     routes = [route for route in app.router().routes if route.method == "GET"]
     read = {
         route.pattern: route.allow.name
@@ -91,9 +91,7 @@ def lost(monkeypatch: pytest.MonkeyPatch, mara: Person) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("lost")
-async def test_a_credential_that_is_not_known_here_may_be_tried_again(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_an_unknown_credential_is_503_without_a_leader(hub: TestHub, mara: Person) -> None:
     for path in ("/api/packages/decimal", "/repos/acme/names"):
         for secret in (UNKNOWN, f"Bearer {UNKNOWN}"):
             answer = await hub.nobody.get(path, authorization=secret)
@@ -122,7 +120,7 @@ async def test_administrators_see_the_state_of_the_nodes_without_a_quorum(
     assert (page.status, stale_permissions.READ_ONLY_NOTICE in page.text) == (200, True)
 
 
-async def test_a_browser_reads_on_the_next_page_who_could_not_be_told(
+async def test_the_page_after_a_revocation_lists_unreachable_nodes(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     browser = Browser(hub)

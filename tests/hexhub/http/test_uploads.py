@@ -1,4 +1,4 @@
-"""Bodies on their way in: limits, `Expect`, encodings, stalls."""
+"""Uploads: size limits, `Expect`, encodings and timeouts."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def _ask(connection: Wire, path: str, caller: Person | None, **headers: str) -> 
         (DOCS, docs(), 201),
     ],
 )
-async def test_a_client_that_waits_is_told_to_go_on(
+async def test_expect_continue_receives_100_before_the_upload(
     hub: TestHub, mara: Person, path: str, body: bytes, status: int
 ) -> None:
     async with wire(hub.url) as connection:
@@ -79,7 +79,7 @@ async def test_a_client_that_waits_is_told_to_go_on(
         ("/api/nothing", "mara", 404),
     ],
 )
-async def test_a_client_that_waits_is_refused_before_it_sends(
+async def test_an_unauthorized_upload_is_rejected_before_its_body(
     hub: TestHub, mara: Person, path: str, who: str, status: int
 ) -> None:
     callers = {
@@ -105,7 +105,7 @@ async def _person(hub: TestHub, name: str, *, verified: bool = True) -> Person:
     return await hub.key(name, "api")
 
 
-async def test_without_a_length_a_client_that_waits_gets_411(hub: TestHub, mara: Person) -> None:
+async def test_expect_continue_without_content_length_is_411(hub: TestHub, mara: Person) -> None:
     async with wire(hub.url) as connection:
         _ask(connection, NAMED, mara, transfer_encoding="chunked")
         answer = await connection.answer()
@@ -124,7 +124,7 @@ async def test_an_announced_length_above_16_mib_is_refused_unread(
 
 
 @pytest.mark.parametrize("value", ["100-Continue", "something"])
-async def test_only_the_exact_value_is_waited_for(hub: TestHub, mara: Person, value: str) -> None:
+async def test_other_expect_values_are_ignored(hub: TestHub, mara: Person, value: str) -> None:
     body = package("acorn")
     async with wire(hub.url) as connection:
         _ask(connection, f"{NAMED}?replace=true", mara, content_length=str(len(body)), expect=value)
@@ -132,9 +132,7 @@ async def test_only_the_exact_value_is_waited_for(hub: TestHub, mara: Person, va
         assert (await connection.answer()).status == 200
 
 
-async def test_nothing_is_said_before_the_body_to_a_client_that_does_not_wait(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_no_100_continue_is_sent_without_expect(hub: TestHub, mara: Person) -> None:
     body = package("acorn")
     async with wire(hub.url) as connection:
         connection.head(
@@ -148,7 +146,9 @@ async def test_nothing_is_said_before_the_body_to_a_client_that_does_not_wait(
         assert (await connection.answer()).status == 200
 
 
-async def test_gleam_names_a_second_type(hub: TestHub, mara: Person) -> None:
+async def test_the_duplicate_content_type_from_gleam_is_accepted(
+    hub: TestHub, mara: Person
+) -> None:
     """As it sends a release and its documentation, one after the other."""
     async with wire(hub.url) as connection:
         for path, body in ((UNNAMED, package("acorn", "1.2.0")), (DOCS, docs())):
@@ -188,7 +188,7 @@ async def test_a_tarball_above_16_mib_is_refused(mara: Person) -> None:
     assert (answer.status, answer.errors) == (422, {"tar": TOO_BIG})
 
 
-async def test_the_limit_is_a_setting(tmp_path: Path) -> None:
+async def test_the_package_size_limit_is_configurable(tmp_path: Path) -> None:
     """For packages and their documentation, in both directions."""
     async with hubs.running(tmp_path, hexhub_package_size="17M") as hub:
         mara = await hub.user("mara")
@@ -202,7 +202,7 @@ async def test_the_limit_is_a_setting(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["gzip", "x-gzip", "deflate", "br", "identity"])
-async def test_uploads_are_kept_as_they_came_whatever_their_encoding_header(
+async def test_uploads_are_stored_unchanged_regardless_of_content_encoding(
     mara: Person, encoding: str
 ) -> None:
     body = docs(encoding)
@@ -227,7 +227,9 @@ async def test_uploads_may_have_any_content_type(mara: Person, content_type: str
 @pytest.mark.parametrize(
     "content_type", ["application/json", "application/vnd.hex+erlang", "application/vnd.api+json"]
 )
-async def test_an_upload_that_calls_itself_parsed_is_400(mara: Person, content_type: str) -> None:
+async def test_a_tarball_with_a_structured_content_type_is_400(
+    mara: Person, content_type: str
+) -> None:
     answer = await mara.post(NAMED, data=package("acorn"), headers={"Content-Type": content_type})
     assert answer.status == 400
 
@@ -259,7 +261,7 @@ async def test_a_client_that_stops_sending_gets_408(
     assert _spooled(hub) == []
 
 
-async def test_a_body_that_drips_is_cut_off_in_the_end(
+async def test_a_slow_upload_exceeds_the_total_body_timeout(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each wait is short enough, the whole is not."""
@@ -282,9 +284,7 @@ def _spooled(hub: TestHub) -> list[Path]:
 
 
 @pytest.mark.usefixtures("short_waits")
-async def test_rebar3_hears_of_a_stall_as_an_error_that_it_understands(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_an_upload_timeout_is_500_for_rebar3(hub: TestHub, mara: Person) -> None:
     async with wire(hub.url) as connection:
         connection.head(
             "POST",
@@ -339,7 +339,7 @@ async def test_rebar3_gets_the_plain_status_everywhere_else(
     assert answer.status == status
 
 
-async def test_a_client_that_goes_away_leaves_nothing(hub: TestHub, mara: Person) -> None:
+async def test_an_aborted_upload_leaves_no_spool_file(hub: TestHub, mara: Person) -> None:
     for path in (NAMED, DOCS, UNNAMED):
         async with wire(hub.url) as connection:
             connection.head(
@@ -353,7 +353,7 @@ async def test_a_client_that_goes_away_leaves_nothing(hub: TestHub, mara: Person
 
 
 @pytest.mark.parametrize("pause_s", [0.0, 0.02], ids=["at once", "while it is read"])
-async def test_a_chunk_that_is_none_is_400(hub: TestHub, mara: Person, pause_s: float) -> None:
+async def test_a_malformed_chunk_is_400(hub: TestHub, mara: Person, pause_s: float) -> None:
     async with wire(hub.url) as connection:
         connection.head(
             "POST", NAMED, authorization=mara.authorization or "", transfer_encoding="chunked"
@@ -365,7 +365,9 @@ async def test_a_chunk_that_is_none_is_400(hub: TestHub, mara: Person, pause_s: 
 
 
 @pytest.mark.parametrize("size", [2_000, 2_000_000])
-async def test_a_package_sent_as_a_form_is_told_how_to_send_it(mara: Person, size: int) -> None:
+async def test_a_form_encoded_upload_error_names_the_correct_content_type(
+    mara: Person, size: int
+) -> None:
     """As `curl --data-binary @acorn.tar` does without a header."""
     form = {"Content-Type": "application/x-www-form-urlencoded"}
     answer = await mara.post("/api/publish", data=b"\xff" * size, headers=form)

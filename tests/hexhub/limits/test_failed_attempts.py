@@ -1,4 +1,4 @@
-"""Failed guesses: how many, for how long, and of whom."""
+"""Limits on failed authentication attempts."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def _fail(counted: FailedAttempts, who: str, times: int, now: datetime = NOW) ->
         counted.record_failure(THREE, who, now)
 
 
-def test_the_last_allowed_failure_is_the_last() -> None:
+def test_the_limit_is_exhausted_by_the_last_allowed_failure() -> None:
     counted = FailedAttempts()
     _fail(counted, "192.0.2.1", 2)
     assert not counted.is_exhausted(THREE, "192.0.2.1", NOW)
@@ -26,7 +26,7 @@ def test_the_last_allowed_failure_is_the_last() -> None:
     assert not counted.is_exhausted(SIGN_IN, "192.0.2.1", NOW)
 
 
-def test_failures_age_one_by_one() -> None:
+def test_failures_expire_individually() -> None:
     counted = FailedAttempts()
     for minute in range(3):
         _fail(counted, "mara", 1, NOW + timedelta(minutes=minute))
@@ -36,7 +36,7 @@ def test_failures_age_one_by_one() -> None:
     assert counted.is_exhausted(THREE, "mara", NOW + timedelta(minutes=10))
 
 
-def test_the_addresses_of_one_subscriber_count_together() -> None:
+def test_addresses_in_one_ipv6_prefix_share_a_limit() -> None:
     counted = FailedAttempts()
     for number in range(3):
         _fail(counted, f"2001:db8::{number + 1:x}", 1)
@@ -44,14 +44,14 @@ def test_the_addresses_of_one_subscriber_count_together() -> None:
     assert not counted.is_exhausted(THREE, "2001:db8:0:1::1", NOW)
 
 
-def test_the_memory_for_guessers_is_bounded() -> None:
+def test_the_number_of_tracked_clients_is_bounded() -> None:
     counted = FailedAttempts()
     for number in range(failed_attempts.GUESSERS_MAX + 100):
         counted.record_failure(THREE, f"user{number}", NOW)
     assert len(counted._failures) == failed_attempts.GUESSERS_MAX
 
 
-def test_switched_off_nothing_is_too_much() -> None:
+def test_a_disabled_limit_is_never_exhausted() -> None:
     counted = FailedAttempts(enabled=False)
     _fail(counted, "mara", 100)
     assert not counted.is_exhausted(THREE, "mara", NOW)

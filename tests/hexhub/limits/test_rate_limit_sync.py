@@ -1,4 +1,4 @@
-"""Members tell one another what they counted."""
+"""Members exchange their rate limit counts."""
 
 from __future__ import annotations
 
@@ -86,7 +86,9 @@ async def test_counts_of_another_node_are_added(hub: TestHub, limits: list[Limit
     assert remaining(here, hub, "192.0.2.8") == 4
 
 
-async def test_counts_of_another_minute_are_not(hub: TestHub, limits: list[Limits]) -> None:
+async def test_peer_counts_from_another_window_are_ignored(
+    hub: TestHub, limits: list[Limits]
+) -> None:
     here, there = limits
     remaining(there, hub)
     counts = there.own_counts()
@@ -95,7 +97,9 @@ async def test_counts_of_another_minute_are_not(hub: TestHub, limits: list[Limit
     assert remaining(here, hub) == 4
 
 
-async def test_members_keep_telling(hub: TestHub, limits: list[Limits]) -> None:
+async def test_members_exchange_their_counts_in_the_background(
+    hub: TestHub, limits: list[Limits]
+) -> None:
     both: dict[str, Streams] = {}
     members = (Member("one"), Member("two"))
     heard = asyncio.Event()
@@ -145,7 +149,7 @@ async def test_counts_are_sent_every_second_only_while_they_apply(hub, limits) -
         assert received == [limits[0].own_counts()] * WINDOW_S
 
 
-async def test_a_blocked_peer_gets_no_kept_answer_either(hub: TestHub) -> None:
+async def test_a_blocked_ip_address_gets_no_cached_response(hub: TestHub) -> None:
     for _ in range(3):
         assert (await hub.nobody.get("/public_key")).status == 200
         assert (await hub.nobody.get("/names")).status == 200

@@ -1,4 +1,4 @@
-"""Rate limits, blocked networks, and whose address counts."""
+"""Rate limits, blocked networks and trusted proxies."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def ask(person: Person, ip: str, path: str = "/api/packages/acorn") -> Ans
     return await person.request("GET", path, headers={"X-Forwarded-For": ip})
 
 
-async def test_an_address_has_so_many_requests_a_minute(hub: TestHub) -> None:
+async def test_anonymous_requests_are_limited_per_ip_address_and_minute(hub: TestHub) -> None:
     answers = [await ask(hub.nobody, "192.0.2.7") for _ in range(4)]
 
     assert [answer.status for answer in answers] == [404, 404, 404, 429]
@@ -50,7 +50,7 @@ async def test_an_address_has_so_many_requests_a_minute(hub: TestHub) -> None:
     assert (await ask(hub.nobody, "192.0.2.7")).status == 404, "a new minute has begun"
 
 
-async def test_users_and_organizations_are_counted_wherever_they_are(hub: TestHub) -> None:
+async def test_user_and_organization_limits_apply_across_ip_addresses(hub: TestHub) -> None:
     mara = await hub.user("mara")
     await hub.organization("forest", mara)
     forest = await hub.key("forest", "api", organization=True)
@@ -64,7 +64,7 @@ async def test_users_and_organizations_are_counted_wherever_they_are(hub: TestHu
     assert of_forest[4].value["message"] == "API rate limit exceeded for organization forest"
 
 
-async def test_a_group_of_routes_has_a_count_of_its_own(tmp_path: Path) -> None:
+async def test_each_route_group_has_a_separate_limit(tmp_path: Path) -> None:
     limits = "ip=3 auth.ip=1 publish.user=1 write.user=2"
     async with hubs.running(tmp_path, behind_proxy="127.0.0.1", rate_limits=limits) as hub:
         at = hub.hub.now()
@@ -88,7 +88,7 @@ async def test_a_group_of_routes_has_a_count_of_its_own(tmp_path: Path) -> None:
     assert read_by_mara.headers["X-RateLimit-Remaining"] == "499"
 
 
-def test_every_route_of_the_api_is_in_a_group_that_fits() -> None:
+def test_every_api_route_is_in_the_correct_limit_group() -> None:
     groups = {
         f"{route.method} {route.pattern}": route.group
         for route in app.router().routes
@@ -125,7 +125,7 @@ def test_every_route_of_the_api_is_in_a_group_that_fits() -> None:
             assert name.startswith("GET ") == (group == "read"), name
 
 
-async def test_what_never_reaches_a_route_is_not_counted(hub: TestHub) -> None:
+async def test_requests_rejected_before_routing_are_not_counted(hub: TestHub) -> None:
     ip = {"X-Forwarded-For": "192.0.2.7"}
     for _ in range(5):
         assert (await hub.nobody.request("GET", "/api/nowhere/at/all", headers=ip)).status == 404
@@ -140,25 +140,25 @@ async def test_what_never_reaches_a_route_is_not_counted(hub: TestHub) -> None:
     assert (await ask(hub.nobody, "192.0.2.7")).headers["X-RateLimit-Remaining"] == "2"
 
 
-async def test_a_subscriber_of_ipv6_is_one_caller(hub: TestHub) -> None:
+async def test_addresses_in_one_ipv6_prefix_share_a_limit(hub: TestHub) -> None:
     answers = [await ask(hub.nobody, f"2001:db8:1:2::{n}") for n in range(4)]
     assert [answer.status for answer in answers] == [404, 404, 404, 429]
     assert (await ask(hub.nobody, "2001:db8:1:3::1")).status == 404
 
 
-async def test_only_the_named_proxy_is_believed(tmp_path: Path) -> None:
+async def test_only_a_configured_proxy_can_supply_the_client_ip(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, behind_proxy="192.0.2.1", rate_limits="ip=2") as hub:
         answers = [await ask(hub.nobody, f"198.51.100.{n}") for n in range(3)]
     assert answers[2].value["message"] == "API rate limit exceeded for IP 127.0.0.1"
 
 
-async def test_what_a_client_writes_itself_is_not_believed(hub: TestHub) -> None:
+async def test_forged_forwarded_addresses_are_ignored(hub: TestHub) -> None:
     chains = ["203.0.113.1, 192.0.2.7", "203.0.113.2,192.0.2.7", "x, 192.0.2.7", "192.0.2.7"]
     answers = [await ask(hub.nobody, chain) for chain in chains]
     assert answers[3].value["message"] == "API rate limit exceeded for IP 192.0.2.7"
 
 
-async def test_without_a_proxy_this_machine_is_not_limited(tmp_path: Path) -> None:
+async def test_loopback_is_not_limited_without_a_proxy(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, rate_limits="ip=1") as hub:
         for _ in range(3):
             answer = await ask(hub.nobody, "192.0.2.7")
@@ -172,7 +172,7 @@ async def test_limits_can_be_switched_off(tmp_path: Path) -> None:
         assert "X-RateLimit-Limit" not in answer.headers
 
 
-async def test_a_blocked_network_gets_nothing(hub: TestHub) -> None:
+async def test_a_blocked_network_is_refused_on_every_site(hub: TestHub) -> None:
     await hub.hub.store.transact(
         networks.put, OPERATOR, "198.51.100.7/24", "blocked", "a scanner", hub.hub.now()
     )
@@ -186,7 +186,7 @@ async def test_a_blocked_network_gets_nothing(hub: TestHub) -> None:
     assert (await ask(hub.nobody, "198.51.100.200", "/api/packages")).status == 200
 
 
-async def test_a_network_can_be_freed_of_limits(hub: TestHub) -> None:
+async def test_a_network_can_be_exempt_from_rate_limits(hub: TestHub) -> None:
     await hub.hub.store.transact(
         networks.put, OPERATOR, "192.0.2.0/24", "unlimited", "our build farm", hub.hub.now()
     )
@@ -194,7 +194,7 @@ async def test_a_network_can_be_freed_of_limits(hub: TestHub) -> None:
     assert {answer.status for answer in answers} == {404}
 
 
-async def test_rebar3_takes_no_429_for_a_success(hub: TestHub) -> None:
+async def test_a_rate_limited_rebar3_publish_gets_500(hub: TestHub) -> None:
     mara = await hub.user("mara")
     agent = "hex_core/0.7.1 (httpc) (OTP/25) (erts/13.1)"
     for _ in range(5):

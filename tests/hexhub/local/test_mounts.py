@@ -1,4 +1,4 @@
-"""File systems on which tables must not lie."""
+"""Detection of network file systems, which cannot hold the tables."""
 
 from __future__ import annotations
 
@@ -29,14 +29,12 @@ MOUNTS = r"""
         ("/srv/twice", "nfs"),
     ],
 )
-def test_a_file_system_of_the_network_is_known(
-    tmp_path: Path, folder: str, kind: str | None
-) -> None:
+def test_network_file_systems_are_detected(tmp_path: Path, folder: str, kind: str | None) -> None:
     mounts = tmp_path / "mountinfo"
     mounts.write_text(MOUNTS.lstrip())
     assert network_file_system(Path(folder), mounts) == kind
 
 
-def test_this_machine_tells_or_does_not(tmp_path: Path) -> None:
+def test_a_local_directory_or_missing_mount_table_is_not_a_network_mount(tmp_path: Path) -> None:
     assert network_file_system(tmp_path) is None
     assert network_file_system(tmp_path, tmp_path / "none") is None

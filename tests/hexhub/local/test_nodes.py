@@ -1,4 +1,4 @@
-"""Nodes of a checkout: announced while their process lives, and not a moment longer."""
+"""A local node is listed only while its process runs."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def node_process(home: Path, name: str) -> Iterator[Started]:
             process.kill()
 
 
-def test_nothing_runs_at_first(tmp_path: Path) -> None:
+def test_an_empty_home_directory_lists_no_nodes(tmp_path: Path) -> None:
     assert nodes(tmp_path) == []
 
 
@@ -72,14 +72,14 @@ def test_a_killed_node_is_no_longer_listed_and_its_name_is_free(tmp_path: Path) 
         assert list_crashed(tmp_path) == [], "it ended in order"
 
 
-def test_a_file_that_no_process_holds_is_no_node(tmp_path: Path) -> None:
+def test_an_unlocked_node_file_is_ignored(tmp_path: Path) -> None:
     run = tmp_path / "run"
     run.mkdir(parents=True)
     (run / "a.json").write_text(json.dumps({"pid": 1}))
     assert nodes(tmp_path) == []
 
 
-def test_nodes_of_one_name_with_data_of_their_own_are_all_listed(tmp_path: Path) -> None:
+def test_nodes_with_the_same_name_are_all_listed(tmp_path: Path) -> None:
     with node_process(tmp_path, "a") as one, node_process(tmp_path, "a") as two:
         assert {node.pid for node in nodes(tmp_path)} == {one.pid, two.pid}
         one.communicate()
@@ -88,7 +88,7 @@ def test_nodes_of_one_name_with_data_of_their_own_are_all_listed(tmp_path: Path)
             assert {node.pid for node in nodes(tmp_path)} == {two.pid, three.pid}
 
 
-def test_the_end_of_a_watched_node_is_the_end_of_its_process(tmp_path: Path) -> None:
+def test_a_watch_ends_only_when_the_process_exits(tmp_path: Path) -> None:
     with node_process(tmp_path, "a") as process, node_process(tmp_path, "b"):
         (node, _) = nodes(tmp_path)
         seen = watch(tmp_path, node)
@@ -103,6 +103,6 @@ def test_the_end_of_a_watched_node_is_the_end_of_its_process(tmp_path: Path) -> 
         assert watch(tmp_path, node) is None
 
 
-def test_a_home_that_cannot_be_written_is_no_reason_not_to_run(tmp_path: Path) -> None:
+def test_an_unwritable_home_skips_the_announcement(tmp_path: Path) -> None:
     (tmp_path / "run").write_text("in the way")
     assert announce(tmp_path, NODE) is None

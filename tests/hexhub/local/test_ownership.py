@@ -1,4 +1,4 @@
-"""What root leaves in a directory of another user belongs to that user."""
+"""Files that root creates in another user's directory are transferred to that user."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ NOBODY = 65534
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
-def test_only_files_of_root_are_given_and_no_link_is_followed(tmp_path: Path) -> None:
+def test_only_root_owned_files_change_owner_and_links_are_not_followed(tmp_path: Path) -> None:
     folder, outside = tmp_path / "data", tmp_path / "outside"
     (folder / "cluster").mkdir(parents=True)
     outside.touch()

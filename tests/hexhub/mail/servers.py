@@ -1,4 +1,4 @@
-"""A real SMTP server on a loopback port, which keeps what it takes."""
+"""A loopback SMTP server that records the messages that it accepts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Mail servers as companies have them: certificates of their own, no TLS, senders to be verified."""
+"""SMTP settings: private certificates, TLS, sender addresses and rejections."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from tests.hexhub.mail.test_sender import queue, waiting
         ("?ca={other}", None),
     ],
 )
-async def test_a_server_with_a_certificate_of_its_own(
+async def test_a_self_signed_smtp_certificate_follows_the_tls_options(
     tmp_path: Path, options: str, secured: bool | None
 ) -> None:
     certificate, key = certificates.write(tmp_path, "localhost")
@@ -49,7 +49,7 @@ async def test_a_server_with_a_certificate_of_its_own(
                 assert mailbox.secured == [secured]
 
 
-async def test_a_server_that_offers_no_tls_is_not_used_where_tls_is_asked_for(
+async def test_required_tls_refuses_a_plaintext_smtp_server(
     tmp_path: Path,
 ) -> None:
     async with servers.mail_server() as mailbox:
@@ -76,7 +76,7 @@ UNVERIFIED = "554 Message rejected: Email address is not verified."
         ("552 5.2.2 Mailbox full", None, False),
     ],
 )
-async def test_only_a_recipient_who_does_not_exist_loses_a_mail(
+async def test_only_an_unknown_recipient_is_a_permanent_failure(
     tmp_path: Path, recipient: str | None, message: str | None, given_up: bool
 ) -> None:
     async with servers.mail_server() as mailbox:
@@ -91,7 +91,7 @@ async def test_only_a_recipient_who_does_not_exist_loses_a_mail(
             assert await hub.hub.sender.send_due() == (0 if given_up else 1)
 
 
-async def test_the_sender_is_who_the_operator_says(hub: TestHub) -> None:
+async def test_the_sender_address_is_configurable(hub: TestHub) -> None:
     async with servers.mail_server() as mailbox:
         server = f"smtp://127.0.0.1:{mailbox.port}"
         node, now = hub.hub.node, hub.hub.now
@@ -108,12 +108,12 @@ async def test_the_sender_is_who_the_operator_says(hub: TestHub) -> None:
     assert mailbox.goodbyes == ["[10.0.0.5]", "hub.example.org"]
 
 
-def test_an_ip_address_is_a_literal_in_mail() -> None:
+def test_an_ip_address_becomes_an_email_domain_literal() -> None:
     assert mail_server.email_domain("fd00::1") == "[IPv6:fd00::1]"
     assert mail_server.email_domain("10.example.org") == "10.example.org"
 
 
-def test_a_url_says_all_of_a_server() -> None:
+def test_an_smtp_url_supplies_host_credentials_and_tls_options() -> None:
     found = mail_server.parse("smtps://mar%40a:p%3F%26@Mail.Example.org?ca=/etc/a%20b.pem&x=1")
     assert (found.host, found.port, found.tls_at_once) == ("mail.example.org", 465, True)
     assert (found.username, found.password) == ("mar@a", "p?&")
@@ -133,13 +133,13 @@ def test_a_url_says_all_of_a_server() -> None:
         "canary",
     ],
 )
-def test_what_cannot_be_is_refused_without_the_password(url: str) -> None:
+def test_an_invalid_smtp_url_error_omits_the_password(url: str) -> None:
     with pytest.raises(Malformed) as refused:
         mail_server.parse(url)
     assert "canary" not in str(refused.value)
 
 
 @pytest.mark.parametrize("text", ["HexHub", "a@b.example, c@d.example", "a b@c", "<a@b", "", "a@"])
-def test_a_sender_is_one_address(text: str) -> None:
+def test_an_invalid_sender_address_is_rejected(text: str) -> None:
     with pytest.raises(Malformed):
         mail_server.parse_sender(text)

@@ -1,4 +1,4 @@
-"""Mails on their way to a real SMTP server."""
+"""Delivery of queued email to a real SMTP server."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def waiting(hub: TestHub) -> list[Mail]:
         return [mail for mail in view.scan(Mail) if mail.due is not None]
 
 
-async def test_a_publish_tells_the_owners_in_text_and_html(hub: TestHub, mailbox: Mailbox) -> None:
+async def test_a_publish_emails_the_owners_in_text_and_html(hub: TestHub, mailbox: Mailbox) -> None:
     mara = await hub.user("mara")
     await hub.hub.sender.send_due()
     mailbox.messages.clear()
@@ -63,7 +63,7 @@ async def test_a_publish_tells_the_owners_in_text_and_html(hub: TestHub, mailbox
     assert "mix hex.publish --revert 1.0.0" in mailbox.part(0, "plain")
 
 
-async def test_a_person_who_does_not_want_a_mail_gets_none(hub: TestHub, mailbox: Mailbox) -> None:
+async def test_a_muted_notification_is_not_sent(hub: TestHub, mailbox: Mailbox) -> None:
     mara = await hub.user("mara")
     with hub.hub.store.view() as view:
         user = users.find(view, "mara")
@@ -152,7 +152,7 @@ async def test_a_refused_change_sends_nothing(hub: TestHub, mailbox: Mailbox) ->
     assert mailbox.messages == []
 
 
-async def test_a_mail_waits_for_a_server_that_is_busy_and_is_sent_once(
+async def test_a_temporary_smtp_failure_is_retried_and_delivered_once(
     hub: TestHub, mailbox: Mailbox
 ) -> None:
     await queue(hub, "mara@example.org")
@@ -177,7 +177,7 @@ async def test_a_dropped_connection_fails_only_one_email(hub: TestHub, mailbox: 
     assert [mail.to for mail in waiting(hub)] == ["anna@example.org"]
 
 
-async def test_pauses_between_tries_grow(hub: TestHub, mailbox: Mailbox) -> None:
+async def test_retries_back_off(hub: TestHub, mailbox: Mailbox) -> None:
     await queue(hub, "mara@example.org")
     mailbox.answer = "451 later"
     tries = 0
@@ -190,7 +190,7 @@ async def test_pauses_between_tries_grow(hub: TestHub, mailbox: Mailbox) -> None
 
 
 @pytest.mark.parametrize("reply", ["550 nobody of that name", "553 no such domain"])
-async def test_a_recipient_who_is_refused_for_good_is_given_up(
+async def test_a_permanently_rejected_recipient_is_not_retried(
     hub: TestHub, mailbox: Mailbox, reply: str
 ) -> None:
     await queue(hub, "mara@example.org")
@@ -224,7 +224,7 @@ def test_unusual_address_is_accepted(address: str) -> None:
     assert validation.address(address) is None
 
 
-async def test_one_bad_address_does_not_keep_others_waiting(hub: TestHub, mailbox: Mailbox) -> None:
+async def test_a_malformed_address_does_not_block_the_queue(hub: TestHub, mailbox: Mailbox) -> None:
     for address in MALFORMED:
         await queue(hub, address)
     await queue(hub, "mara@example.org")
@@ -234,7 +234,7 @@ async def test_one_bad_address_does_not_keep_others_waiting(hub: TestHub, mailbo
     assert waiting(hub) == []
 
 
-async def test_no_server_at_all_is_tried_again(tmp_path: Path) -> None:
+async def test_email_stays_queued_after_a_connection_failure(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, smtp_url="smtp://127.0.0.1:1") as hub:
         await queue(hub, "mara@example.org")
         assert await hub.hub.sender.send_due() == 0
@@ -257,7 +257,7 @@ async def test_a_value_cannot_add_headers_lines_or_markup(hub: TestHub, mailbox:
     assert '<a href="http://evil' not in mailbox.part(0, "html")
 
 
-async def test_what_was_sent_keeps_no_secret(hub: TestHub, mailbox: Mailbox) -> None:
+async def test_a_sent_email_retains_no_secret(hub: TestHub, mailbox: Mailbox) -> None:
     await queue(hub, "mara@example.org", "password_reset", username="mara", link="http://x/?key=s3")
     await hub.hub.sender.send_due()
 
@@ -266,7 +266,7 @@ async def test_what_was_sent_keeps_no_secret(hub: TestHub, mailbox: Mailbox) -> 
         assert all("s3" not in str(mail.values) for mail in view.scan(Mail))
 
 
-async def test_mails_older_than_a_month_are_forgotten(hub: TestHub, mailbox: Mailbox) -> None:
+async def test_emails_are_deleted_after_a_month(hub: TestHub, mailbox: Mailbox) -> None:
     await queue(hub, "mara@example.org")
     await hub.hub.sender.send_due()
     hub.clock.ahead += timedelta(days=31)
@@ -277,7 +277,7 @@ async def test_mails_older_than_a_month_are_forgotten(hub: TestHub, mailbox: Mai
         assert [mail.to for mail in view.scan(Mail)] == ["olaf@example.org"]
 
 
-async def test_a_running_sender_sends_what_comes_in(hub: TestHub, mailbox: Mailbox) -> None:
+async def test_the_sender_task_delivers_newly_queued_email(hub: TestHub, mailbox: Mailbox) -> None:
     async with hub.hub.tasks.running([hub.hub.sender.task()]):
         await hub.run_until_idle()
         await queue(hub, "mara@example.org")
@@ -286,7 +286,7 @@ async def test_a_running_sender_sends_what_comes_in(hub: TestHub, mailbox: Mailb
     assert len(mailbox.messages) == 1
 
 
-async def test_without_a_server_mails_stay_to_be_read(tmp_path: Path) -> None:
+async def test_email_remains_readable_in_the_queue_without_smtp(tmp_path: Path) -> None:
     async with hubs.running(tmp_path) as hub:
         person: Person = await hub.user("mara")
         await person.post("/api/keys", {"name": "laptop"})

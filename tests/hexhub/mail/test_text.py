@@ -1,4 +1,4 @@
-"""How mails read."""
+"""Rendering of email templates."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ VALUES = dict.fromkeys(
 
 @pytest.mark.parametrize("template", text.template_names())
 @given(value=st.text(max_size=300))
-def test_every_mail_is_written_whatever_its_values_are(template: str, value: str) -> None:
+def test_every_email_template_renders_any_value_safely(template: str, value: str) -> None:
     written = text.render_email(template, dict.fromkeys(VALUES, value), "https://hub.example")
 
     assert "\n" not in written.subject
@@ -48,7 +48,7 @@ def test_every_mail_is_written_whatever_its_values_are(template: str, value: str
     assert "<script" not in written.html.lower().replace("&lt;script", "")
 
 
-def test_a_missing_value_is_an_error_and_not_a_gap() -> None:
+def test_a_missing_template_value_raises_an_error() -> None:
     with pytest.raises(ValueError, match="package"):
         text.render_email("owner_added", {}, "https://hub.example")
 
@@ -74,7 +74,7 @@ def test_markup_in_a_value_is_text_in_html() -> None:
         ("ci.yml on build-1.acme", "ci.yml on build-1.acme"),
     ],
 )
-def test_an_address_in_a_name_is_no_link(name: str, shown: str) -> None:
+def test_a_url_in_a_name_is_not_linked(name: str, shown: str) -> None:
     written = text.render_email("key_created", VALUES | {"name": name}, "https://hub.example")
 
     assert f'"{shown}"' in written.text

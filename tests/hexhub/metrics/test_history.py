@@ -1,4 +1,4 @@
-"""The last hour of a node, made from samples of its counters."""
+"""Rates and sparklines for a node's last hour."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from hexhub.metrics.history import History, Sample, rates_between
 from hexhub.sites.web.admin import sparklines
 
 
-def test_figures_are_of_the_time_between_two_samples() -> None:
+def test_rates_are_computed_between_two_samples() -> None:
     before = Sample(
         at=10, requests=100, errors=1, seconds=2.0, timed=100, mirror_requests=10, hits=5
     )
@@ -25,7 +25,7 @@ def test_figures_are_of_the_time_between_two_samples() -> None:
     assert (quiet.rate, quiet.latency_ms, quiet.hits) == (0, None, None)
 
 
-def test_lines_end_now_and_stay_in_their_drawing() -> None:
+def test_sparklines_are_ordered_and_stay_within_their_bounds() -> None:
     history = History()
     for at in range(500):
         history.samples.append(Sample(at=at * 30.0, requests=at * at, timed=at, seconds=at / 100))
@@ -38,5 +38,5 @@ def test_lines_end_now_and_stay_in_their_drawing() -> None:
     assert found["hits:line"] == "", "nobody asked for a file of the upstream"
 
 
-def test_a_node_that_has_just_started_has_no_lines() -> None:
+def test_a_new_node_has_empty_sparklines() -> None:
     assert set(sparklines.points(History(), Sample(at=1.0)).values()) == {""}

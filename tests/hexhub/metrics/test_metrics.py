@@ -1,4 +1,4 @@
-"""What operators see: every metric that the dashboard and the alerts name, health, and no secret."""
+"""Metrics for the dashboard and alerts, access to them, and health checks."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def expressions() -> list[str]:
     return found + [rule["expr"] for group in alerts["groups"] for rule in group["rules"]]
 
 
-async def test_every_metric_of_the_dashboard_and_the_alerts_is_there(tmp_path: Path) -> None:
+async def test_every_metric_in_the_dashboard_and_alerts_is_exported(tmp_path: Path) -> None:
     upstream = {"upstream_enabled": "true", "upstream_repo_url": "http://127.0.0.1:9"}
     backups = {"hexhub_backup_dir": str(tmp_path / "backups")}
     async with hubs.running(tmp_path, **upstream, **backups) as hub:
@@ -75,7 +75,7 @@ async def test_the_page_names_every_metric_with_its_type(tmp_path: Path) -> None
     assert {name: kind for name, kind in listed.items() if name not in only_when_used} == there
 
 
-async def test_a_304_is_hot_though_nobody_here_ever_asked_for_the_body(hub: TestHub) -> None:
+async def test_a_304_is_cached_without_a_prior_full_response(hub: TestHub) -> None:
     await (await hub.user("mara")).publish(package("decimal"))
     head = await hub.nobody.request("HEAD", "/packages/decimal")
     asked = {"If-None-Match": head.headers["ETag"]}
@@ -86,7 +86,7 @@ async def test_a_304_is_hot_though_nobody_here_ever_asked_for_the_body(hub: Test
     assert value(await scraped(hub), "hexhub_http_hot_answers_total") == 2
 
 
-async def test_a_write_shows_in_the_time_of_the_disk_and_a_hot_answer_in_its_count(
+async def test_writes_and_cache_hits_update_their_metrics(
     hub: TestHub,
 ) -> None:
     before = await scraped(hub)
@@ -111,7 +111,7 @@ async def test_a_write_shows_in_the_time_of_the_disk_and_a_hot_answer_in_its_cou
     assert value(after, "hexhub_log_entries") >= 2
 
 
-async def test_labels_of_the_expressions_are_those_of_the_metrics(tmp_path: Path) -> None:
+async def test_dashboard_and_alert_expressions_use_existing_labels(tmp_path: Path) -> None:
     async with hubs.running(tmp_path) as hub:
         await hub.nobody.get("/status")
         text = await scraped(hub)
@@ -129,7 +129,7 @@ async def test_paths_never_become_labels(hub: TestHub) -> None:
     assert 'route="unrouted"' in text
 
 
-async def test_sums_follow_what_is_published(tmp_path: Path) -> None:
+async def test_a_publish_updates_the_storage_and_release_totals(tmp_path: Path) -> None:
     async with hubs.running(tmp_path) as hub:
         mara = await hub.user("mara")
         body = package("decimal")
@@ -144,7 +144,7 @@ async def test_sums_follow_what_is_published(tmp_path: Path) -> None:
 PRIVATE = "/api/repos/{repository}/publish"
 
 
-async def test_only_an_administrator_sees_what_tells_of_private_packages(tmp_path: Path) -> None:
+async def test_only_administrators_see_metrics_of_private_packages(tmp_path: Path) -> None:
     async with hubs.running(tmp_path) as hub:
         mara = await hub.user("mara")
         await hub.organization("acme", mara)
@@ -167,13 +167,15 @@ async def test_only_an_administrator_sees_what_tells_of_private_packages(tmp_pat
 @pytest.mark.parametrize(
     ("who", "statuses"), [("open", [200, 200, 200]), ("token", [401, 401, 200])]
 )
-async def test_the_page_can_be_closed(tmp_path: Path, who: str, statuses: list[int]) -> None:
+async def test_access_to_metrics_can_be_restricted(
+    tmp_path: Path, who: str, statuses: list[int]
+) -> None:
     async with hubs.running(tmp_path, hexhub_metrics=who) as hub:
         people = (hub.nobody, await hub.user("mara"), await hub.user("chief", admin=True))
         assert [(await person.get("/metrics")).status for person in people] == statuses
 
 
-async def test_it_can_be_for_this_machine_alone(tmp_path: Path) -> None:
+async def test_metrics_can_be_restricted_to_loopback(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, hexhub_metrics="loopback") as hub:
         assert (await hub.nobody.get("/metrics")).status == 200
         through = await hub.nobody.get("/metrics", X_Forwarded_For="192.0.2.7")
@@ -191,7 +193,7 @@ async def test_a_remote_client_cannot_claim_to_be_this_machine(tmp_path, monkeyp
         assert (await hub.nobody.get("/metrics", X_Forwarded_For="127.0.0.1")).status == 403
 
 
-async def test_health_says_what_stands_against_writes(
+async def test_health_reports_unwritable_storage(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with hubs.running(tmp_path) as hub:
@@ -212,7 +214,7 @@ async def test_health_says_what_stands_against_writes(
         assert (await hub.nobody.get("/health/live")).status == 200
 
 
-async def test_a_request_id_comes_back_and_a_bad_one_is_replaced(hub: TestHub) -> None:
+async def test_a_valid_request_id_is_echoed_and_an_invalid_one_is_replaced(hub: TestHub) -> None:
     given = "a" * 32
     same = await hub.nobody.get("/status", X_Request_Id=given)
     assert same.headers["X-Request-Id"] == given

@@ -1,4 +1,4 @@
-"""Dependency confusion: names of ours and an upstream that lies in wait for them."""
+"""Protection of hosted and reserved names against dependency confusion."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def test_a_new_name_that_the_upstream_has_is_refused_until_it_is_allowed(
     assert (await pair.mara.publish(package("pine", "9.0.0"), repository=repository)).status == 201
 
 
-async def test_a_name_that_the_upstream_does_not_have_is_free_and_not_told_to_it(
+async def test_publishing_a_new_name_does_not_disclose_it_upstream(
     pair: Pair,
 ) -> None:
     assert (await pair.mara.publish(package("mine"))).status == 201
@@ -50,7 +50,7 @@ async def test_a_name_that_the_upstream_does_not_have_is_free_and_not_told_to_it
 
 
 @pytest.mark.parametrize("base", ["", "/repo"])
-async def test_a_private_name_is_never_asked_and_answers_as_an_unknown_one(
+async def test_a_private_name_is_never_requested_upstream_and_looks_unknown(
     pair: Pair, base: str
 ) -> None:
     await pair.hub.organization("acme", pair.mara)
@@ -66,7 +66,9 @@ async def test_a_private_name_is_never_asked_and_answers_as_an_unknown_one(
     assert _asked_for(pair, "vault") == []
 
 
-async def test_the_shelf_does_not_list_an_upstream_package_of_a_name_of_ours(pair: Pair) -> None:
+async def test_the_merged_repository_omits_upstream_namesakes_of_private_packages(
+    pair: Pair,
+) -> None:
     await pair.hub.organization("acme", pair.mara)
     await pair.mara.publish(package("vault"), repository="acme")
     await pair.publish("vault", "99.0.0")
@@ -76,7 +78,7 @@ async def test_the_shelf_does_not_list_an_upstream_package_of_a_name_of_ours(pai
     assert [entry.name for entry in names.packages] == ["pine"]
 
 
-async def test_our_public_package_wins_over_an_upstream_one_of_a_later_date(pair: Pair) -> None:
+async def test_a_hosted_public_package_shadows_a_later_upstream_namesake(pair: Pair) -> None:
     await pair.mara.publish(package("mine", "1.0.0"))
     await pair.publish("mine", "99.0.0")
     found = wire.decode_package(await read(pair, "/repo/packages/mine"))
@@ -86,9 +88,7 @@ async def test_our_public_package_wins_over_an_upstream_one_of_a_later_date(pair
 
 
 @pytest.mark.parametrize("name", ["acme_core", "ACME_core", "Acme_Core"])
-async def test_a_reserved_pattern_is_never_asked_before_anything_is_published(
-    pair: Pair, name: str
-) -> None:
+async def test_a_reserved_name_is_never_requested_upstream(pair: Pair, name: str) -> None:
     await _reserve(pair, "acme_*")
     assert (await pair.get(f"/packages/{name}")).status == 404
     assert (await pair.get(f"/repo/tarballs/{name}-1.0.0.tar")).status == 404
@@ -96,7 +96,9 @@ async def test_a_reserved_pattern_is_never_asked_before_anything_is_published(
 
 
 @pytest.mark.parametrize("name", ["9pine", "_pine", "pine-tree", "pine.tree", "p" * 256, "%70ïne"])
-async def test_what_can_be_no_package_is_unknown_and_not_asked_for(pair: Pair, name: str) -> None:
+async def test_an_invalid_package_name_is_404_without_an_upstream_request(
+    pair: Pair, name: str
+) -> None:
     for path in (f"packages/{name}", f"tarballs/{name}-1.0.0.tar", f"docs/{name}-1.0.0.tar.gz"):
         assert (await pair.get(f"/{path}")).status == 404
         assert (await pair.get(f"/repo/{path}")).status == 404
@@ -104,7 +106,7 @@ async def test_what_can_be_no_package_is_unknown_and_not_asked_for(pair: Pair, n
     assert pair.between.total == 0
 
 
-async def test_the_operator_can_let_the_upstream_win(pair: Pair) -> None:
+async def test_an_exception_serves_the_upstream_namesake_of_a_private_package(pair: Pair) -> None:
     body = await pair.publish("pine", "1.0.0")
     await pair.hub.organization("acme", pair.mara)
     await _allow(pair, "acme", "pine", "upstream")
@@ -114,7 +116,7 @@ async def test_the_operator_can_let_the_upstream_win(pair: Pair) -> None:
     assert private.status == 200
 
 
-async def test_the_operator_can_let_the_upstream_win_over_a_public_package(pair: Pair) -> None:
+async def test_an_exception_serves_the_upstream_namesake_of_a_public_package(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await _allow(pair, "hexpm", "pine", "upstream")
     await pair.mara.publish(package("pine", "9.0.0"))
@@ -125,7 +127,7 @@ async def test_the_operator_can_let_the_upstream_win_over_a_public_package(pair:
     assert [entry.versions for entry in versions.packages] == [("1.0.0",)]
 
 
-async def test_a_name_that_nobody_could_check_is_accepted_and_checked_later(pair: Pair) -> None:
+async def test_a_name_published_during_an_outage_is_checked_later(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     pair.between.fault = "503"
     assert (await pair.mara.publish(package("pine", "9.0.0"))).status == 201
@@ -142,7 +144,7 @@ async def test_a_name_that_nobody_could_check_is_accepted_and_checked_later(pair
         assert [each.name for each in upstream_names.list_conflicts(view)] == ["pine"]
 
 
-async def test_a_kept_list_of_names_guards_while_the_upstream_is_away(pair: Pair) -> None:
+async def test_the_cached_name_list_blocks_conflicts_during_an_outage(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.get("/names")
     pair.between.fault = "503"
@@ -150,7 +152,7 @@ async def test_a_kept_list_of_names_guards_while_the_upstream_is_away(pair: Pair
     assert (await pair.mara.publish(package("pine", "9.0.0"))).status == 422
 
 
-async def test_a_name_that_appears_at_the_upstream_later_is_told(pair: Pair) -> None:
+async def test_a_later_upstream_namesake_is_recorded_as_a_conflict(pair: Pair) -> None:
     await pair.mara.publish(package("mine"))
     await pair.publish("mine", "99.0.0")
     pair.hub.clock.ahead = timedelta(minutes=5)
@@ -161,7 +163,7 @@ async def test_a_name_that_appears_at_the_upstream_later_is_told(pair: Pair) -> 
         assert [each.name for each in upstream_names.list_conflicts(view)] == ["mine"]
 
 
-async def test_requirements_are_looked_for_at_the_upstream_too(
+async def test_the_dependency_check_includes_upstream_packages(
     tmp_path: Path, upstream_keys: tuple[Path, Path]
 ) -> None:
     async with mirroring(tmp_path, upstream_keys, dependency_check="upstream") as pair:

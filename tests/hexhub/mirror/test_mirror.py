@@ -1,4 +1,4 @@
-"""The transparent mirror: what it passes on, keeps, refuses, and serves when the upstream is gone."""
+"""The transparent mirror: caching, verification, revalidation and outages."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ async def test_registry_and_tarballs_of_the_upstream_are_passed_on_unchanged(pai
     assert answer.headers["ETag"]
 
 
-async def test_a_second_request_asks_nothing_of_the_upstream(pair: Pair) -> None:
+async def test_a_cache_hit_sends_no_upstream_request(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     first = [await pair.get(path) for path in ("/packages/pine", TARBALL)]
     asked = pair.between.total
@@ -39,7 +39,7 @@ async def test_a_second_request_asks_nothing_of_the_upstream(pair: Pair) -> None
     assert pair.between.total == asked
 
 
-async def test_no_credentials_go_to_the_upstream(pair: Pair) -> None:
+async def test_client_credentials_are_not_sent_upstream(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.mara.get("/packages/pine")
     assert pair.between.headers
@@ -48,7 +48,7 @@ async def test_no_credentials_go_to_the_upstream(pair: Pair) -> None:
         assert headers["User-Agent"].startswith("HexHub/")
 
 
-async def test_what_was_fetched_is_served_when_the_upstream_is_gone_and_says_its_age(
+async def test_an_outage_serves_stale_files_with_an_age_header(
     pair: Pair,
 ) -> None:
     body = await pair.publish("pine", "1.0.0")
@@ -64,7 +64,9 @@ async def test_what_was_fetched_is_served_when_the_upstream_is_gone_and_says_its
     assert (await pair.get(TARBALL)).body == body
 
 
-async def test_a_copy_is_fresh_for_a_minute_then_revalidated_behind_the_answer(pair: Pair) -> None:
+async def test_an_entry_is_fresh_for_a_minute_and_then_revalidated_in_the_background(
+    pair: Pair,
+) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.get("/packages/pine")
     await pair.publish("pine", "1.1.0")
@@ -81,7 +83,7 @@ async def test_a_copy_is_fresh_for_a_minute_then_revalidated_behind_the_answer(p
     assert fresh.body == (await pair.upstream.nobody.get("/packages/pine")).body != stale.body
 
 
-async def test_an_old_copy_is_revalidated_before_the_answer_by_a_conditional_request(
+async def test_an_old_entry_is_revalidated_before_it_is_served(
     pair: Pair,
 ) -> None:
     await pair.publish("pine", "1.0.0")
@@ -92,7 +94,7 @@ async def test_an_old_copy_is_revalidated_before_the_answer_by_a_conditional_req
     assert pair.between.statuses[-1] == ("/packages/pine", 304)
 
 
-async def test_a_slow_upstream_is_waited_for_a_bounded_time(pair: Pair) -> None:
+async def test_a_slow_revalidation_falls_back_to_the_stale_entry(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.get("/packages/pine")
     pair.hub.clock.ahead = timedelta(hours=1)
@@ -163,7 +165,7 @@ async def test_a_shutdown_does_not_wait_for_a_hanging_disk(pair: Pair, monkeypat
     assert hub.mirror.copies.get(TARBALL.lstrip("/")) is None
 
 
-async def test_a_client_that_goes_away_does_not_end_the_fetch_for_others(pair: Pair) -> None:
+async def test_a_client_disconnect_does_not_cancel_a_shared_fetch(pair: Pair) -> None:
     body = await pair.publish("pine", "1.0.0")
     await pair.get("/packages/pine")
     pair.between.hold()
@@ -187,7 +189,7 @@ async def test_a_client_that_goes_away_does_not_end_the_fetch_for_others(pair: P
         *((path, fault) for path in ("/names", "/versions") for fault in ("html", "wrong")),
     ],
 )
-async def test_a_faulty_upstream_gets_nothing_stored_and_the_kept_copy_stays(
+async def test_a_bad_upstream_response_is_not_cached_and_replaces_nothing(
     pair: Pair, fault: str, path: str
 ) -> None:
     await pair.publish("pine", "1.0.0")
@@ -207,7 +209,7 @@ async def test_a_faulty_upstream_gets_nothing_stored_and_the_kept_copy_stays(
 
 
 @pytest.mark.parametrize("fault", ["html", "wrong", "truncate", "reset", "500"])
-async def test_a_tarball_that_is_not_the_signed_one_never_leaves(pair: Pair, fault: str) -> None:
+async def test_a_tarball_with_a_wrong_checksum_is_never_served(pair: Pair, fault: str) -> None:
     body = await pair.publish("pine", "1.0.0")
     pair.between.fault, pair.between.only = fault, "/tarballs/"
     assert (await pair.get(TARBALL)).status in (502, 503)
@@ -216,7 +218,7 @@ async def test_a_tarball_that_is_not_the_signed_one_never_leaves(pair: Pair, fau
     assert (await pair.get(TARBALL)).body == body
 
 
-async def test_a_failure_that_passes_is_tried_again_within_the_request(pair: Pair) -> None:
+async def test_a_transient_failure_is_retried_within_the_request(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     pair.between.fault, pair.between.times = "502", 2
     assert (await pair.get("/packages/pine")).status == 200
@@ -247,7 +249,7 @@ async def test_a_release_that_was_reverted_in_time_disappears(pair: Pair) -> Non
     assert answer.headers["X-Cache"] == "REVALIDATED"
 
 
-async def test_another_package_under_a_good_signature_is_refused(pair: Pair) -> None:
+async def test_a_signed_entry_for_another_package_is_rejected(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.publish("larch", "1.0.0")
     other = await pair.upstream.nobody.get("/packages/larch")
@@ -255,7 +257,7 @@ async def test_another_package_under_a_good_signature_is_refused(pair: Pair) -> 
     assert (await pair.get("/packages/pine")).status == 502
 
 
-async def test_a_good_package_under_another_key_is_refused(pair: Pair) -> None:
+async def test_an_entry_signed_with_another_key_is_rejected(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     theirs = signing_key.load_public_key(pair.key_file.read_bytes())
     good = (await pair.upstream.nobody.get("/packages/pine")).body
@@ -278,7 +280,7 @@ async def test_a_package_of_another_repository_under_a_good_signature_is_refused
     assert (await pair.get("/packages/pine")).status == 502
 
 
-async def test_a_replaced_release_is_fetched_anew(pair: Pair) -> None:
+async def test_a_replaced_release_is_fetched_again(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.get(TARBALL)
     body = await pair.publish("pine", "1.0.0", {"other": b"content"})
@@ -287,7 +289,7 @@ async def test_a_replaced_release_is_fetched_anew(pair: Pair) -> None:
     assert (await pair.get(TARBALL)).body == body
 
 
-async def test_a_release_that_is_replaced_while_it_is_written_does_not_come_back(
+async def test_a_delayed_cache_write_does_not_restore_a_replaced_release(
     pair: Pair,
 ) -> None:
     await pair.publish("pine", "1.0.0")
@@ -300,7 +302,7 @@ async def test_a_release_that_is_replaced_while_it_is_written_does_not_come_back
     assert (await pair.get(TARBALL)).body == body
 
 
-async def test_a_replaced_release_that_meets_the_old_registry_is_looked_up_again(
+async def test_a_checksum_mismatch_refreshes_the_cached_registry_entry(
     pair: Pair,
 ) -> None:
     await pair.publish("pine", "1.0.0")
@@ -309,7 +311,7 @@ async def test_a_replaced_release_that_meets_the_old_registry_is_looked_up_again
     assert (await pair.get(TARBALL)).body == body
 
 
-async def test_a_release_that_the_kept_registry_lacks_is_looked_for_at_once(pair: Pair) -> None:
+async def test_a_request_for_an_unlisted_release_refreshes_the_registry_entry(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.get("/packages/pine")
     body = await pair.publish("pine", "1.1.0")
@@ -317,7 +319,7 @@ async def test_a_release_that_the_kept_registry_lacks_is_looked_for_at_once(pair
     assert (await pair.get("/tarballs/pine-1.1.0.tar")).body == body
 
 
-async def test_a_name_that_does_not_exist_is_remembered_for_half_a_minute(pair: Pair) -> None:
+async def test_not_found_is_cached_for_30_seconds(pair: Pair) -> None:
     for _ in range(3):
         assert (await pair.get("/packages/pine")).status == 404
     assert pair.between.requests["/packages/pine"] == 1
@@ -326,14 +328,14 @@ async def test_a_name_that_does_not_exist_is_remembered_for_half_a_minute(pair: 
     assert (await pair.get("/packages/pine")).status == 200
 
 
-async def test_an_upstream_that_cannot_be_reached_is_never_a_missing_package(pair: Pair) -> None:
+async def test_an_unreachable_upstream_is_503_instead_of_404(pair: Pair) -> None:
     pair.between.fault = "503"
     answer = await pair.get("/packages/pine")
     assert answer.status == 503
     assert int(answer.headers["Retry-After"]) >= 1
 
 
-async def test_a_dead_upstream_is_left_alone_and_found_again(pair: Pair) -> None:
+async def test_the_circuit_opens_during_an_outage_and_closes_after_it(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     pair.between.fault = "503"
     for number in range(10):
@@ -346,7 +348,7 @@ async def test_a_dead_upstream_is_left_alone_and_found_again(pair: Pair) -> None
     assert (await pair.get("/packages/pine")).status == 200
 
 
-async def test_ten_minutes_of_a_dead_upstream_pile_up_nobody(pair: Pair) -> None:
+async def test_a_long_outage_accumulates_no_requests(pair: Pair) -> None:
     """Nor is it asked for each of them, and clients that come again by themselves are sent away."""
     pair.between.fault = "reset"
     mirrored = pair.hub.hub.mirror.mirrored  # type: ignore[union-attr]
@@ -362,7 +364,7 @@ async def test_ten_minutes_of_a_dead_upstream_pile_up_nobody(pair: Pair) -> None
     assert pair.between.total - probes < 60
 
 
-async def test_erlang_clients_are_not_asked_to_wait_for_a_long_outage(pair: Pair) -> None:
+async def test_erlang_clients_get_no_retry_after_in_a_long_outage(pair: Pair) -> None:
     agents = ("hex_core/0.15.0 hex/2.6.0 (OTP/29)", "Hex/2.0.6 (OTP/27)", "Mix/1.20.4", "curl/8")
     pair.between.fault = "429"
     for delay, expected in (("30", [True] * 4), ("120", [False, False, False, True])):
@@ -372,7 +374,7 @@ async def test_erlang_clients_are_not_asked_to_wait_for_a_long_outage(pair: Pair
         pair.hub.clock.ahead += timedelta(minutes=1)
 
 
-async def test_an_upstream_that_asks_to_wait_is_left_alone_for_as_long(pair: Pair) -> None:
+async def test_the_retry_after_of_the_upstream_is_honored(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     pair.between.fault, pair.between.retry_after = "429", "120"
     answer = await pair.get("/packages/pine", **{"User-Agent": "curl/8"})
@@ -385,7 +387,7 @@ async def test_an_upstream_that_asks_to_wait_is_left_alone_for_as_long(pair: Pai
     assert pair.between.requests["/packages/pine"] == 2
 
 
-async def test_head_range_and_conditions_are_answered_from_the_copy(pair: Pair) -> None:
+async def test_head_range_and_conditional_requests_are_served_from_the_cache(pair: Pair) -> None:
     body = await pair.publish("pine", "1.0.0")
     full = await pair.get(TARBALL, if_none_match="")
     assert full.status == 200

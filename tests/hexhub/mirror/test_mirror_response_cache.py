@@ -1,4 +1,4 @@
-"""Answers of the mirror that are sent again without being made again."""
+"""Caching and invalidation of mirror responses."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def cached(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncItera
         yield pair
 
 
-async def test_they_are_the_same_and_counted(cached: Pair) -> None:
+async def test_cached_mirror_responses_are_identical_and_count_as_hits(cached: Pair) -> None:
     mirror = cached.hub.hub.mirror
     assert mirror is not None
     for path in PATHS:
@@ -47,19 +47,19 @@ async def test_they_are_the_same_and_counted(cached: Pair) -> None:
 
 
 @pytest.mark.parametrize("path", PATHS[1:])
-async def test_a_rule_holds_from_the_moment_that_it_is_set(cached: Pair, path: str) -> None:
+async def test_a_new_rule_invalidates_cached_responses(cached: Pair, path: str) -> None:
     await rule(cached, "deny", "pine")
     assert (await cached.get(path)).status == 403
 
 
 @pytest.mark.parametrize("path", PATHS)
-async def test_a_reservation_holds_from_the_moment_that_it_is_made(cached: Pair, path: str) -> None:
+async def test_a_name_reservation_invalidates_cached_responses(cached: Pair, path: str) -> None:
     await reserve(cached, "pin*")
     assert (await cached.get(path)).status == 404
 
 
 @pytest.mark.parametrize("path", PATHS)
-async def test_a_private_package_of_the_name_is_guarded_at_once(cached: Pair, path: str) -> None:
+async def test_a_private_namesake_invalidates_cached_responses(cached: Pair, path: str) -> None:
     await cached.hub.organization("acme", cached.mara)
     hub = cached.hub.hub
 

@@ -1,4 +1,4 @@
-"""Docs archives, builds of Hex and rebar3, and a hub that is offline by intention."""
+"""Mirrored docs archives, builds of Hex and rebar3, and offline mode."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def _installs(pair: Pair) -> None:
     }
 
 
-async def test_docs_of_the_upstream_are_kept_and_survive_it(pair: Pair) -> None:
+async def test_cached_upstream_docs_are_served_during_an_outage(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     archive = docs("pine")
     await pair.author.post("/api/packages/pine/releases/1.0.0/docs", data=archive)
@@ -41,14 +41,14 @@ async def test_docs_of_the_upstream_are_kept_and_survive_it(pair: Pair) -> None:
     assert (await pair.get(path)).body == archive
 
 
-async def test_docs_that_are_no_archive_are_refused(pair: Pair) -> None:
+async def test_an_invalid_docs_archive_is_502(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     pair.between.fault = "html"
     assert (await pair.get("/docs/pine-1.0.0.tar.gz")).status == 502
 
 
 @pytest.mark.parametrize("base", ["", "/repo"])
-async def test_builds_pass_through_and_are_kept(pair: Pair, base: str) -> None:
+async def test_client_builds_are_cached_and_served_during_an_outage(pair: Pair, base: str) -> None:
     _installs(pair)
     for path, body in list(pair.between.replayed.items()):
         answer = await pair.get(base + path)
@@ -68,13 +68,13 @@ async def test_new_build_list_needs_no_signature(pair: Pair) -> None:
     assert (await pair.get("/installs/hex.csv.signed")).status == 404
 
 
-async def test_a_build_that_is_not_the_one_of_the_list_is_refused(pair: Pair) -> None:
+async def test_a_build_with_a_wrong_checksum_is_502(pair: Pair) -> None:
     _installs(pair)
     pair.between.replayed["/installs/1.14.0/hex-2.1.1.ez"] = b"something else"
     assert (await pair.get("/installs/1.14.0/hex-2.1.1.ez")).status == 502
 
 
-async def test_a_build_that_no_list_names_is_not_asked_for(pair: Pair) -> None:
+async def test_an_unlisted_build_is_not_requested_upstream(pair: Pair) -> None:
     _installs(pair)
     assert (await pair.get("/installs/1.14.0/hex-9.9.9.ez")).status == 404
     assert (await pair.get("/installs/../../etc/passwd")).status == 404
@@ -94,13 +94,13 @@ async def test_a_list_and_its_signature_are_renewed_together(pair: Pair) -> None
 
 
 @pytest.mark.parametrize("body", [b"<html></html>", b"2.1.1,short,1.14.0\n", b"\xff\xfe"])
-async def test_a_list_that_is_none_is_refused(pair: Pair, body: bytes) -> None:
+async def test_a_malformed_build_list_is_502(pair: Pair, body: bytes) -> None:
     _installs(pair)
     pair.between.replayed["/installs/hex-1.x.csv"] = body
     assert (await pair.get("/installs/hex-1.x.csv")).status == 502
 
 
-async def test_a_hub_that_is_offline_by_intention_never_dials_out(
+async def test_offline_mode_sends_no_upstream_request(
     tmp_path: Path, upstream_keys: tuple[Path, Path]
 ) -> None:
     async with mirroring(tmp_path, upstream_keys, offline="true") as pair:
@@ -113,7 +113,7 @@ async def test_a_hub_that_is_offline_by_intention_never_dials_out(
         assert pair.between.total == 0
 
 
-async def test_a_hub_without_a_way_out_starts_and_answers_soon(
+async def test_a_refused_connection_opens_the_circuit_without_retries(
     tmp_path: Path, upstream_keys: tuple[Path, Path]
 ) -> None:
     nowhere = "http://127.0.0.1:1"
@@ -136,7 +136,7 @@ async def _with_docs(pair: Pair, version: str, text: str) -> None:
     assert (await pair.author.post(path, data=archive)).status == 201
 
 
-async def test_docs_of_the_upstream_are_read_here_with_it_there_or_not(pair: Pair) -> None:
+async def test_upstream_docs_pages_are_served_before_and_during_an_outage(pair: Pair) -> None:
     await _with_docs(pair, "1.0.0", "old")
     await _with_docs(pair, "1.1.0", "new")
     for _ in range(2):
@@ -148,13 +148,13 @@ async def test_docs_of_the_upstream_are_read_here_with_it_there_or_not(pair: Pai
     assert (await pair.get("/docs/pine/1.0.0/nothing.html")).status == 404
 
 
-async def test_docs_of_the_newest_release_that_has_some_are_shown(pair: Pair) -> None:
+async def test_docs_default_to_the_newest_documented_release(pair: Pair) -> None:
     await _with_docs(pair, "1.0.0", "old")
     await pair.publish("pine", "1.1.0")
     assert b"old" in (await pair.get("/docs/pine/")).body
 
 
-async def test_docs_of_a_private_name_are_not_asked_for(pair: Pair) -> None:
+async def test_docs_of_a_private_name_are_not_requested_upstream(pair: Pair) -> None:
     await pair.hub.organization("acme", pair.mara)
     await pair.mara.publish(package("vault"), repository="acme")
     assert (await pair.get("/docs/vault/")).status == 404
@@ -162,7 +162,7 @@ async def test_docs_of_a_private_name_are_not_asked_for(pair: Pair) -> None:
     assert not [path for path in pair.between.requests if "vault" in path or "unheard" in path]
 
 
-async def test_anybody_may_read_the_mirror_alone_where_that_is_all_that_is_open(
+async def test_mirror_mode_allows_anonymous_reads_of_upstream_packages_only(
     tmp_path: Path, upstream_keys: tuple[Path, Path]
 ) -> None:
     async with mirroring(tmp_path, upstream_keys, use_cache=True, anonymous_read="mirror") as pair:
@@ -181,7 +181,7 @@ async def test_anybody_may_read_the_mirror_alone_where_that_is_all_that_is_open(
         assert not pair.hub.faults
 
 
-async def test_nothing_of_the_mirror_is_read_without_credentials_where_nothing_is_open(
+async def test_a_closed_hub_requires_credentials_for_the_mirror(
     tmp_path: Path, upstream_keys: tuple[Path, Path]
 ) -> None:
     async with mirroring(tmp_path, upstream_keys, anonymous_read="false") as pair:
@@ -193,7 +193,7 @@ async def test_nothing_of_the_mirror_is_read_without_credentials_where_nothing_i
         assert (await pair.get("/docs/pine/")).status != 200
 
 
-async def test_an_empty_list_of_builds_passes_and_a_fuller_one_is_not_emptied(pair: Pair) -> None:
+async def test_an_empty_build_list_never_replaces_a_populated_one(pair: Pair) -> None:
     """A hub without an upstream answers so, and `mix deps.get` takes it as no news."""
     answer = await pair.get("/installs/hex-1.x.csv")
     assert (answer.status, answer.body) == (200, b"")

@@ -1,4 +1,4 @@
-"""An upstream that is not hex.pm: named by one address, with a key of its own, perhaps closed."""
+"""A custom upstream with its own URL, public key and optional API key."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def closed(tmp_path: Path) -> AsyncIterator[tuple[TestHub, Faults, str]]:
         yield upstream, between, reader.authorization
 
 
-async def test_a_closed_hub_is_mirrored_by_its_address_and_two_keys(
+async def test_a_closed_hub_is_mirrored_with_its_url_public_key_and_api_key(
     tmp_path: Path, closed: tuple[TestHub, Faults, str]
 ) -> None:
     upstream, _, key = closed
@@ -54,7 +54,7 @@ async def test_a_closed_hub_is_mirrored_by_its_address_and_two_keys(
         assert (await hub.nobody.get("/tarballs/pine-1.0.0.tar")).body == package("pine")
 
 
-async def test_of_an_upstream_whose_key_nobody_gave_nothing_is_believed_nor_asked(
+async def test_an_upstream_without_a_public_key_is_never_contacted(
     tmp_path: Path, closed: tuple[TestHub, Faults, str]
 ) -> None:
     _, between, _ = closed

@@ -258,7 +258,7 @@ async def test_a_staged_package_never_yields_to_one_that_appeared_before_its_app
     assert set((await registry_paths(pair)).values()) == {"none"}
 
 
-async def test_the_gate_tells_a_fork_from_the_upstream_release_of_the_same_version(pair):
+async def test_the_gate_distinguishes_a_fork_from_the_upstream_release(pair):
     await reach(pair, allowed("hexpm", "own")[:-1])
     fork = package("pine", text="patched")
     assert (await pair.mara.publish(fork)).status == 201

@@ -29,14 +29,14 @@ def observe(hub, monkeypatch):
     return observe
 
 
-async def test_it_refuses_clients_until_it_is_first_in_sync(observe):
+async def test_a_returning_voter_refuses_clients_until_it_is_first_in_sync(observe):
     assert await observe(at_startup=True, leader="hub2") == REFUSING
     assert await observe(600) == REFUSING
     assert await observe(in_sync=True) == SERVING
     assert await observe(600, in_sync=False) == SERVING
 
 
-async def test_it_serves_reads_only_while_it_has_no_leader(observe):
+async def test_a_lagging_voter_serves_reads_only_without_a_leader(observe):
     assert await observe(at_startup=True) == SERVING
     assert await observe(leader="hub2") == SERVING
     assert await observe(LEADER_S) == REFUSING

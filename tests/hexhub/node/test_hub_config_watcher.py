@@ -58,7 +58,9 @@ async def test_each_change_is_applied_once(hub: TestHub, file: Path) -> None:
         assert (rules(hub), of.level) == ([rule], "ok")
 
 
-async def test_what_is_wrong_is_said_and_changes_nothing(hub: TestHub, file: Path) -> None:
+async def test_an_invalid_watched_file_is_reported_and_changes_nothing(
+    hub: TestHub, file: Path
+) -> None:
     of = hub.hub.config_file
     assert of.level == "ok"
     for text, said in (
@@ -73,7 +75,7 @@ async def test_what_is_wrong_is_said_and_changes_nothing(hub: TestHub, file: Pat
         assert (rules(hub), of.level) == (["deny oak"], "bad")
 
 
-async def test_only_the_leader_applies_it(
+async def test_only_the_leader_applies_the_watched_file(
     hub: TestHub, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(type(hub.hub.node), "leading", property(lambda node: False))

@@ -272,7 +272,7 @@ STATE_MODULES = {"membership.py", "derived/node_state.py", "node/state_watcher.p
         (r"(next|any)\(view\.scan\((Release|Package|Key)\)[,)]", {"empty_node.py"}),
     ],
 )
-def test_other_files_ask_named_questions(pattern, owners):
+def test_only_the_owning_modules_read_the_raw_node_state(pattern, owners):
     source = ROOT / "hexhub"
     files = (*source.rglob("*.py"), *source.rglob("*.html"))
     readers = {

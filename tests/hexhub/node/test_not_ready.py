@@ -1,4 +1,4 @@
-"""A node without tables says that it lives and waits, and nothing else."""
+"""A node without tables serves only its liveness and status."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ async def _ask(
 
 
 @pytest.mark.parametrize("path", ["/status", "/health/live", "//health/live/"])
-async def test_it_lives(tmp_path: Path, path: str) -> None:
+async def test_an_unready_node_passes_the_liveness_check(tmp_path: Path, path: str) -> None:
     assert (await _ask(tmp_path, "GET", path))[0] == 200
 
 
@@ -53,7 +53,9 @@ async def test_it_lives(tmp_path: Path, path: str) -> None:
         ("GET", "/%ff"),
     ],
 )
-async def test_everything_else_may_be_tried_again(tmp_path: Path, method: str, path: str) -> None:
+async def test_an_unready_node_returns_503_with_retry_after(
+    tmp_path: Path, method: str, path: str
+) -> None:
     status, retry_after, body = await _ask(tmp_path, method, path)
     assert (status, retry_after) == (503, "2")
     assert "not part of a cluster yet" in body["message"]
@@ -71,7 +73,7 @@ async def test_the_status_has_no_quorum_until_the_hub_accepts_commands(tmp_path,
     assert (response.status, json.loads(response.body)["quorum"]) == (503, False)
 
 
-async def test_a_node_that_waits_for_others_says_how_many_and_how_to_begin_without(
+async def test_a_forming_node_reports_how_many_peers_it_awaits(
     tmp_path: Path,
 ) -> None:
     about = NodeSettings(
@@ -89,7 +91,7 @@ async def test_a_node_that_waits_for_others_says_how_many_and_how_to_begin_witho
     )
 
 
-async def test_it_tells_what_it_knows_of_the_cluster(tmp_path: Path) -> None:
+async def test_an_unready_node_reports_its_public_cluster_status(tmp_path: Path) -> None:
     status, _, body = await _ask(tmp_path, "GET", "/api/cluster/status")
     assert status == 503
     assert body["node"] == "n"

@@ -1,4 +1,4 @@
-"""How nodes find one another: what an operator wrote, this checkout's files, mDNS, the default port."""
+"""Peer discovery through settings, local node files, mDNS and the default port."""
 
 from __future__ import annotations
 
@@ -37,18 +37,18 @@ def announced(tmp_path: Path) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("announced")
-async def test_a_port_that_was_written_holds(tmp_path: Path) -> None:
+async def test_an_explicit_peer_port_is_used(tmp_path: Path) -> None:
     async with PeerDiscovery.open(_config(tmp_path)) as ways:
         assert await ways.resolve("b@127.0.0.1:7") == Peer("b", "127.0.0.1", 7)
 
 
 @pytest.mark.usefixtures("announced")
-async def test_on_this_machine_the_files_of_the_checkout_tell_the_port(tmp_path: Path) -> None:
+async def test_a_local_peer_port_is_read_from_its_node_file(tmp_path: Path) -> None:
     async with PeerDiscovery.open(_config(tmp_path)) as ways:
         assert await ways.resolve("b@localhost") == Peer("b", "localhost", 5501)
 
 
-async def test_then_mdns_tells_the_port(tmp_path: Path) -> None:
+async def test_a_peer_port_is_resolved_through_mdns(tmp_path: Path) -> None:
     elsewhere = await Mdns.open(SERVICE, "127.0.0.1", Peer("c", "127.0.0.1", 5502))
     try:
         async with PeerDiscovery.open(_config(tmp_path)) as ways:
@@ -57,21 +57,23 @@ async def test_then_mdns_tells_the_port(tmp_path: Path) -> None:
         await elsewhere.close()
 
 
-async def test_else_it_is_the_default_port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_unresolved_peer_uses_the_default_port(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(peer_discovery, "FIND_S", 0.1)
     async with PeerDiscovery.open(_config(tmp_path, PORT="4700")) as ways:
         assert await ways.resolve("nobody@127.0.0.1") == Peer("nobody", "127.0.0.1", 5000)
 
 
 @pytest.mark.parametrize("target", ["b", "b@", "b@h:0", "b@h h"])
-async def test_what_is_no_address_is_refused(tmp_path: Path, target: str) -> None:
+async def test_an_invalid_peer_address_is_rejected(tmp_path: Path, target: str) -> None:
     async with PeerDiscovery.open(_config(tmp_path)) as ways:
         with pytest.raises(Invalid, match="target"):
             await ways.resolve(target)
 
 
 @pytest.mark.usefixtures("announced")
-async def test_listed_nodes_without_a_port_have_this_nodes_or_are_of_this_checkout(
+async def test_a_listed_peer_without_a_port_uses_its_node_file_or_the_local_port(
     tmp_path: Path,
 ) -> None:
     config = _config(tmp_path, CLUSTER_NODES="a@10.0.0.1,b@127.0.0.1,c@10.0.0.3:9")
@@ -84,12 +86,12 @@ async def test_listed_nodes_without_a_port_have_this_nodes_or_are_of_this_checko
 
 
 @pytest.mark.usefixtures("announced")
-async def test_on_one_machine_nodes_meet_by_files_without_any_setting(tmp_path: Path) -> None:
+async def test_local_peers_are_discovered_from_node_files_by_default(tmp_path: Path) -> None:
     async with PeerDiscovery.open(_config(tmp_path)) as ways:
         assert await ways.discovery.peers() == [Peer("b", "127.0.0.1", 5501)]
 
 
-async def test_a_cluster_to_be_announces_itself(tmp_path: Path) -> None:
+async def test_a_clustering_node_announces_itself_through_mdns(tmp_path: Path) -> None:
     config = _config(tmp_path, CLUSTERING_ENABLED="true")
     seen = await Mdns.open(SERVICE, "127.0.0.1")
     try:
@@ -102,7 +104,7 @@ async def test_a_cluster_to_be_announces_itself(tmp_path: Path) -> None:
         await seen.close()
 
 
-def test_a_name_to_advertise_is_not_where_a_node_listens(tmp_path: Path) -> None:
+def test_an_advertised_host_name_does_not_change_the_bind_address(tmp_path: Path) -> None:
     config = _config(
         tmp_path, HEXHUB_HOST="0.0.0.0", CLUSTER_ADVERTISE="hub1", HEXHUB_PLAIN_HTTP="true"
     )
@@ -126,7 +128,7 @@ def test_a_name_to_advertise_is_not_where_a_node_listens(tmp_path: Path) -> None
         ("b@hub-2.example.org", Peer("b", "hub-2.example.org", 5000)),
     ],
 )
-async def test_members_are_listed_by_name_or_by_address_of_either_kind(
+async def test_cluster_nodes_accepts_host_names_ipv4_and_ipv6(
     tmp_path: Path, text: str, where: Peer
 ) -> None:
     config = _config(tmp_path, CLUSTER_NODES=f"{text}, c@h", NODE_NAME="a")
@@ -137,7 +139,7 @@ async def test_members_are_listed_by_name_or_by_address_of_either_kind(
 @pytest.mark.parametrize(
     "text", ["b@[fd00::1", "b@[fd00::1]:", "b@[fd00::1]:0", "b@[10.0.0.1]:5000", "b@fd00:::1"]
 )
-def test_a_listed_member_with_half_an_address_is_refused(tmp_path: Path, text: str) -> None:
+def test_an_incomplete_address_in_cluster_nodes_is_rejected(tmp_path: Path, text: str) -> None:
     with pytest.raises(CannotStart, match="CLUSTER_NODES"):
         _config(tmp_path, CLUSTER_NODES=text)
 
@@ -150,7 +152,7 @@ def taken() -> Iterator[int]:
         yield port
 
 
-def test_a_lone_node_passes_over_a_cluster_port_that_is_taken(tmp_path: Path, taken: int) -> None:
+def test_a_single_node_skips_an_occupied_cluster_port(tmp_path: Path, taken: int) -> None:
     config = _config(tmp_path, PORT=str(taken - 1000))
     assert config.cluster_port == taken
     assert with_free_cluster_port(config).cluster_port > taken
@@ -159,13 +161,13 @@ def test_a_lone_node_passes_over_a_cluster_port_that_is_taken(tmp_path: Path, ta
         assert with_free_cluster_port(config) is config
 
 
-def test_a_cluster_port_that_is_free_stays(tmp_path: Path) -> None:
+def test_a_free_cluster_port_is_unchanged(tmp_path: Path) -> None:
     config = _config(tmp_path, PORT=str(free_ports(1)[0] - 1000))
     assert with_free_cluster_port(config) is config
 
 
 @pytest.mark.parametrize("moved", [0, 5])
-def test_a_member_keeps_the_port_at_which_the_others_know_it(
+def test_a_member_retains_its_recorded_cluster_port(
     tmp_path: Path, taken: int, monkeypatch: pytest.MonkeyPatch, moved: int
 ) -> None:
     config = _config(tmp_path, PORT=str(taken - 1000), NODE_NAME="a")

@@ -1,4 +1,4 @@
-"""What may change while a node runs does, each setting of it; the rest is named and left alone."""
+"""A reload applies live settings, and reports those that need a restart."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def _level() -> Any:
     logs.set_level("info")
 
 
-async def test_every_live_setting_is_taken_up(tmp_path: Path, pair: Pair) -> None:
+async def test_a_reload_applies_every_live_setting(tmp_path: Path, pair: Pair) -> None:
     folder = {"HEXHUB_BACKUP_DIR": str(tmp_path / "backups")}
     hubs_settings = {name.lower(): text for name, text in folder.items()}
     async with hubs.running(tmp_path / "third", **hubs_settings) as hub:
@@ -101,7 +101,7 @@ async def test_every_live_setting_is_taken_up(tmp_path: Path, pair: Pair) -> Non
             assert seen(of) == expected, name
 
 
-def test_no_live_setting_is_without_a_test() -> None:
+def test_every_live_setting_has_a_reload_test() -> None:
     elsewhere = {"local_settings", "log_level", "s3_redirect", "s3_cache_size"}
     elsewhere |= {name.removeprefix("HEXHUB_").lower() for name in PROVIDER}
     assert {name for name, about in declared().items() if about.live} == set(LIVE) | elsewhere
@@ -125,7 +125,7 @@ PROVIDER = {
 }
 
 
-async def test_people_may_sign_in_elsewhere_from_now_on(hub: hubs.TestHub, tmp_path: Path) -> None:
+async def test_a_reload_enables_and_disables_sso(hub: hubs.TestHub, tmp_path: Path) -> None:
     apply(load(PROVIDER, checkout=tmp_path), hub.hub)
     found = hub.hub.auth.sso.settings
     assert found is not None
@@ -143,14 +143,16 @@ async def test_people_may_sign_in_elsewhere_from_now_on(hub: hubs.TestHub, tmp_p
     assert hub.hub.auth.sso.settings is None
 
 
-def test_an_issuer_needs_a_client(tmp_path: Path) -> None:
+def test_incomplete_sign_in_settings_are_rejected(tmp_path: Path) -> None:
     with pytest.raises(CannotStart, match="must be set together"):
         load({"HEXHUB_OIDC_ISSUER": "https://login.example.org"}, checkout=tmp_path)
     with pytest.raises(CannotStart, match="no user can sign in"):
         load({"PASSWORD_SIGN_IN": "false"}, checkout=tmp_path)
 
 
-async def test_how_a_bucket_is_used_may_change(hub: hubs.TestHub, tmp_path: Path) -> None:
+async def test_a_reload_applies_s3_redirect_and_cache_size(
+    hub: hubs.TestHub, tmp_path: Path
+) -> None:
     bucket = S3Storage.__new__(S3Storage)
     hybrid = HybridStorage.__new__(HybridStorage)
     hybrid.bucket = bucket
@@ -161,7 +163,7 @@ async def test_how_a_bucket_is_used_may_change(hub: hubs.TestHub, tmp_path: Path
     assert hybrid.size_max == 2_000_000
 
 
-async def test_what_everybody_could_read_is_not_answered_from_memory_afterwards(
+async def test_disabling_anonymous_read_invalidates_cached_responses(
     tmp_path: Path,
 ) -> None:
     async with hubs.running(tmp_path) as hub:
@@ -174,7 +176,7 @@ async def test_what_everybody_could_read_is_not_answered_from_memory_afterwards(
         assert (await mara.get("/packages/decimal")).status == 200
 
 
-async def test_unsafe_changes_are_named_and_not_made(tmp_path: Path) -> None:
+async def test_settings_that_need_a_restart_are_reported_and_not_applied(tmp_path: Path) -> None:
     environ = {"REGISTRATION": "closed", "PORT": "4000"}
     reloading = SettingsReloader(
         load(environ, checkout=tmp_path), lambda: load(environ, checkout=tmp_path)
@@ -190,7 +192,7 @@ async def test_unsafe_changes_are_named_and_not_made(tmp_path: Path) -> None:
     assert (await reloading.reload()).changed == []
 
 
-async def test_settings_that_are_wrong_change_nothing(tmp_path: Path) -> None:
+async def test_a_reload_with_invalid_settings_changes_nothing(tmp_path: Path) -> None:
     environ = {"HEXHUB_HOST": "0.0.0.0", "BEHIND_PROXY": "10.0.0.1"}
     before = load(environ, checkout=tmp_path)
     reloading = SettingsReloader(before, lambda: load(environ, checkout=tmp_path))

@@ -1,4 +1,4 @@
-"""Tokens of OpenID issuers: whose count, and what happens while an issuer is away."""
+"""OIDC token validation, key rotation and issuer outages."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ async def verifier(issuer, clock):
     await client.close()
 
 
-async def test_a_token_for_this_hub_counts(issuer, verifier):
+async def test_a_token_with_the_hubs_audience_is_accepted(issuer, verifier):
     claims = await verifier.verify(issuer.sign(HUB, sub="mara"), HUB)
     assert claims["sub"] == "mara"
 
@@ -68,12 +68,12 @@ async def test_one_audience_of_several_is_enough(issuer, verifier):
         ({"nbf": 4_000_000_000}, "not valid yet"),
     ],
 )
-async def test_claims_that_do_not_count(issuer, verifier, claims, said):
+async def test_a_token_with_invalid_claims_is_rejected(issuer, verifier, claims, said):
     with pytest.raises(BadToken, match=said):
         await verifier.verify(issuer.sign(HUB, **claims), HUB)
 
 
-async def test_a_minute_between_clocks_is_forgiven(issuer, verifier, clock):
+async def test_one_minute_of_clock_skew_is_tolerated(issuer, verifier, clock):
     token = issuer.sign(HUB, now=clock().timestamp() + 50)
     assert await verifier.verify(token, HUB)
     clock.pass_(seconds=50 + 300 + 50)
@@ -83,13 +83,13 @@ async def test_a_minute_between_clocks_is_forgiven(issuer, verifier, clock):
         await verifier.verify(token, HUB)
 
 
-async def test_only_the_issuers_own_keys_sign(issuer, verifier):
+async def test_a_token_signed_with_an_unknown_key_is_rejected(issuer, verifier):
     stranger = RSAKey.generate_key(2048, {"kid": issuer.key.kid})
     with pytest.raises(BadToken, match="not signed by a key of this issuer"):
         await verifier.verify(issuer.sign(HUB, key=stranger), HUB)
 
 
-async def test_a_shared_secret_and_no_signature_never_count(issuer, verifier):
+async def test_hmac_and_unsigned_tokens_are_rejected(issuer, verifier):
     secret = OctKey.generate_key(256)
     with pytest.raises(BadToken, match="public key"):
         await verifier.verify(jwt.encode({"alg": "HS256"}, {"iss": issuer.url}, secret), HUB)
@@ -109,7 +109,7 @@ async def test_a_shared_secret_and_no_signature_never_count(issuer, verifier):
     ],
 )
 @pytest.mark.filterwarnings("ignore:EdDSA")
-async def test_other_signatures_with_a_public_key(issuer, verifier, alg, key):
+async def test_other_asymmetric_algorithms_are_accepted(issuer, verifier, alg, key):
     issuer.key = key
     assert await verifier.verify(issuer.sign(HUB, alg=alg), HUB)
 
@@ -127,14 +127,14 @@ async def test_a_new_key_is_fetched_when_it_is_first_seen_and_at_most_once_a_min
     assert issuer.asked.count("/keys") == 2
 
 
-async def test_what_is_known_stays_good_while_the_issuer_is_away(issuer, verifier, clock):
+async def test_cached_keys_verify_tokens_during_an_issuer_outage(issuer, verifier, clock):
     assert await verifier.verify(issuer.sign(HUB), HUB)
     issuer.away = True
     clock.pass_(hours=2)
     assert await verifier.verify(issuer.sign(HUB, now=clock().timestamp()), HUB)
 
 
-async def test_an_issuer_that_was_never_heard_is_away_and_comes_back(issuer, verifier, clock):
+async def test_an_unavailable_issuer_is_retried_after_a_delay(issuer, verifier, clock):
     issuer.away = True
     for _ in range(3):
         with pytest.raises(IssuerUnavailable):
@@ -145,7 +145,7 @@ async def test_an_issuer_that_was_never_heard_is_away_and_comes_back(issuer, ver
     assert await verifier.verify(issuer.sign(HUB), HUB)
 
 
-async def test_an_issuer_of_another_name_is_not_believed(issuer, clock):
+async def test_a_discovery_document_with_another_issuer_is_rejected(issuer, clock):
     client = Client(user_agent="test", time_s=5)
     with pytest.raises(IssuerUnavailable, match="identifies as"):
         await Issuer(issuer.url + "/", client, clock).discovery()

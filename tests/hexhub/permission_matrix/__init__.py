@@ -1,1 +1,1 @@
-"""Every route, asked by every kind of caller, against what each of them may do."""
+"""Checks the access of every kind of caller to every route."""

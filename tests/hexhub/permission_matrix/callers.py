@@ -1,7 +1,7 @@
-"""The callers of the matrix, and the hub that they call: one in this process, or real nodes.
+"""The callers of the matrix, on an in-process hub or real nodes.
 
-Everything is made over the operator's socket and by requests, so that both are asked the same.
-The organization `acme` has the private package `sec`; `pub` is public; both are boss's.
+Setup uses only the control socket and HTTP, so it is the same for both. The user `boss` owns the
+public package `pub`, and the private package `sec` of the organization `acme`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""What each route asks of a caller, and a request that shows whether it was let in.
+"""The access rule of each route, and a request that tests it.
 
-The rules are written from what the documentation promises, not from the code that they check. A
-request changes nothing where it can: it fails at the last check, with 422. What does change is put
-back (`again`) for the next caller.
+The rules come from the documentation, independently of the code. Where possible, a request fails
+validation with 422 and changes nothing. Otherwise, `again` undoes it for the next caller.
 """
 
 from __future__ import annotations

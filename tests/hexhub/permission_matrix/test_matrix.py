@@ -1,4 +1,4 @@
-"""The matrix has no difference: on a hub in this process, and on a cluster of real nodes."""
+"""The permission matrix holds on an in-process hub and on a real cluster."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from tests.support.polling import until
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
-async def test_every_route_says_who_may_call_it_and_is_expected() -> None:
+async def test_every_route_declares_its_access_and_is_in_the_matrix() -> None:
     expected = {
         (site, name)
         for site, table in (
@@ -97,7 +97,7 @@ async def world(
 
 
 @pytest.mark.release
-async def test_each_caller_is_let_in_where_it_may_and_nowhere_else(
+async def test_each_caller_can_access_exactly_its_permitted_routes(
     world: World, request: pytest.FixtureRequest
 ) -> None:
     both_addresses = "[node]" in request.node.name

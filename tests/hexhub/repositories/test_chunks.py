@@ -1,4 +1,4 @@
-"""`names` and `versions` joined in runs: the bytes depend on the packages alone, not on their past."""
+"""Chunked `names` and `versions` depend only on the current packages."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def body(chunks: Chunks, path: str) -> bytes:
 
 @settings(deadline=None, max_examples=25)  # each signs some bodies
 @given(steps=steps)
-async def test_any_past_gives_the_same_bytes_and_they_hold_every_package(
+async def test_registry_lists_are_complete_and_independent_of_their_history(
     steps: list[list[tuple[str, int]]],
 ) -> None:
     tables = Tables()
@@ -126,7 +126,7 @@ async def test_any_past_gives_the_same_bytes_and_they_hold_every_package(
                 assert {each.name: len(each.versions) for each in found.packages} == here
 
 
-async def test_a_publish_compresses_the_runs_about_it_and_not_the_registry(
+async def test_a_publish_recompresses_only_the_affected_chunks(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     tables = Tables()
@@ -154,7 +154,9 @@ async def test_a_publish_compresses_the_runs_about_it_and_not_the_registry(
 
 @settings(deadline=None, max_examples=40)
 @given(data=st.binary(max_size=3000), cuts=st.lists(st.integers(0, 3000), max_size=6))
-def test_parts_sealed_together_inflate_to_what_was_sealed(data: bytes, cuts: list[int]) -> None:
+def test_separately_compressed_parts_unseal_to_the_whole_payload(
+    data: bytes, cuts: list[int]
+) -> None:
     edges = [0, *sorted(min(cut, len(data)) for cut in cuts), len(data)]
     parts = [data[start:stop] for start, stop in pairwise(edges)]
     compressed = [

@@ -1,4 +1,4 @@
-"""Rules of an organization's repository: on every path of its packages, and on no other repository."""
+"""An organization's rules apply to every route of its packages, and to no other repository."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ async def test_a_refused_release_is_403_and_no_longer_in_the_registry(
     assert await listed(acme, mara, base) == {"core": ("1.0.0",), "ui": ("1.0.0",)}
 
 
-async def test_strangers_learn_nothing_from_a_rule(acme: TestHub) -> None:
+async def test_a_rule_reveals_nothing_to_anonymous_callers(acme: TestHub) -> None:
     await rule(acme, "deny", "*")
     for path in ("packages/core", "tarballs/core-1.0.0.tar", "versions"):
         answer = await acme.nobody.get(f"/repos/acme/{path}")
@@ -93,7 +93,7 @@ async def test_a_package_without_a_release_left_is_403_and_in_no_list(
     assert list(found) == ["ui"]
 
 
-async def test_a_cooldown_ends_by_itself_on_every_resource(acme: TestHub, mara: Person) -> None:
+async def test_a_cooldown_expires_on_every_resource(acme: TestHub, mara: Person) -> None:
     await rule(acme, "cooldown", "core", value="7d")
     assert (await mara.get("/repos/acme/packages/core")).status == 403
     assert await listed(acme, mara) == {"ui": ("1.0.0",)}
@@ -125,9 +125,7 @@ async def test_a_different_tarball_restarts_the_cooldown(acme, mara):
     assert (await mara.get(release)).value["inserted_at"] == inserted_at
 
 
-async def test_what_is_published_or_retired_later_is_judged_too(
-    acme: TestHub, mara: Person
-) -> None:
+async def test_rules_apply_to_later_publishes_and_retirements(acme: TestHub, mara: Person) -> None:
     await rule(acme, "retired")
     assert await of_core(acme, mara) == ["1.0.0", "1.1.0"]
     retired = await mara.post(
@@ -152,7 +150,7 @@ async def test_a_license_blocks_only_its_own_release(acme: TestHub, mara: Person
     assert (await listed(acme, mara))["ui"] == ("1.0.0", "1.2.0")
 
 
-async def test_rules_stay_in_their_repository(acme: TestHub, mara: Person) -> None:
+async def test_rules_apply_only_to_their_repository(acme: TestHub, mara: Person) -> None:
     await acme.organization("umbra", mara)
     await mara.publish(package("dark"), repository="umbra")
     await rule(acme, "deny", "*")
@@ -166,12 +164,12 @@ async def test_rules_stay_in_their_repository(acme: TestHub, mara: Person) -> No
     assert await of_core(acme, mara) == ["1.0.0", "1.1.0"]
 
 
-async def test_no_rule_is_set_for_a_repository_that_is_not_there(acme: TestHub) -> None:
+async def test_a_rule_for_an_unknown_repository_is_rejected(acme: TestHub) -> None:
     with pytest.raises(NotFound):
         await rule(acme, "deny", "*", repository="nowhere")
 
 
-async def test_what_is_explained_is_what_happens(acme: TestHub) -> None:
+async def test_an_explained_verdict_matches_the_enforced_rules(acme: TestHub) -> None:
     hub = acme.hub
     await rule(acme, "deny", "core", "> 1.0.0")
     assert (await rule_verdicts.evaluate_release(hub, "acme", "core", "1.1.0")).refused
@@ -188,7 +186,7 @@ async def test_what_is_explained_is_what_happens(acme: TestHub) -> None:
         await rule_verdicts.evaluate_release(hub, "nowhere", "ui", "1.0.0")
 
 
-async def test_an_administrator_sets_explains_and_removes_them_on_a_page(acme: TestHub) -> None:
+async def test_the_admin_page_adds_explains_and_removes_repository_rules(acme: TestHub) -> None:
     await acme.user("root", password="a good password", admin=True)
     root = Browser(acme)
     await root.sign_in("root", "a good password")
@@ -205,7 +203,7 @@ async def test_an_administrator_sets_explains_and_removes_them_on_a_page(acme: T
         assert release_rules.list_all(view) == []
 
 
-async def test_rules_go_with_their_organization(acme: TestHub, mara: Person) -> None:
+async def test_rules_are_deleted_with_their_organization(acme: TestHub, mara: Person) -> None:
     """Or they would hold for another one that takes its name."""
     await acme.organization("brief", mara)
     await rule(acme, "deny", "*", repository="brief")

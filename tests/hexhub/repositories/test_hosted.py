@@ -1,4 +1,4 @@
-"""The derived registry: what it remembers, and that it never remembers wrongly."""
+"""Caching and invalidation of the hosted registry."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def gate(monkeypatch: pytest.MonkeyPatch) -> Gate:
 
 @pytest.mark.release
 @pytest.mark.parametrize("path", ["/names", "/versions"])
-async def test_a_publish_while_a_list_is_built_is_in_the_list_that_is_asked_for_after_it(
+async def test_a_list_requested_after_a_publish_does_not_reuse_an_earlier_build(
     large: TestHub, gate: Gate, path: str
 ) -> None:
     mara = await large.user("mara")
@@ -100,7 +100,7 @@ async def test_a_publish_while_a_list_is_built_is_in_the_list_that_is_asked_for_
 
 @pytest.mark.release
 @pytest.mark.parametrize("path", ["/names", "/versions"])
-async def test_a_list_that_a_publish_overtook_is_not_remembered(
+async def test_a_list_outdated_during_its_build_is_not_cached(
     large: TestHub, gate: Gate, path: str
 ) -> None:
     mara = await large.user("mara")
@@ -120,7 +120,7 @@ async def _listed(hub: TestHub, body: bytes, path: str) -> set[str]:
 
 
 @pytest.mark.release
-async def test_those_who_ask_at_the_same_time_share_one_build(large: TestHub, gate: Gate) -> None:
+async def test_concurrent_requests_share_one_list_build(large: TestHub, gate: Gate) -> None:
     asked = [asyncio.create_task(large.nobody.get("/names")) for _ in range(8)]
     await gate.wait()
     gate.open.set()
@@ -129,7 +129,7 @@ async def test_those_who_ask_at_the_same_time_share_one_build(large: TestHub, ga
     assert gate.sealed == 1
 
 
-async def test_a_caller_that_goes_away_takes_nobody_along(large: TestHub, gate: Gate) -> None:
+async def test_a_canceled_caller_does_not_cancel_a_shared_build(large: TestHub, gate: Gate) -> None:
     own = large.hub.registry.hosted
     leaving = asyncio.create_task(own.get(PUBLIC, "names"))
     await gate.wait()
@@ -143,7 +143,9 @@ async def test_a_caller_that_goes_away_takes_nobody_along(large: TestHub, gate: 
 
 
 @pytest.mark.release
-async def test_a_restore_while_a_list_is_built_is_not_forgotten(large: TestHub, gate: Gate) -> None:
+async def test_a_snapshot_install_invalidates_a_list_that_is_being_built(
+    large: TestHub, gate: Gate
+) -> None:
     """After a snapshot came in, everything may have changed, in every repository."""
     listeners: list[Callable[[Change], None]] = []
 
@@ -178,7 +180,9 @@ def _rename(tx: Any) -> None:
     )
 
 
-async def test_many_publishes_and_readers_at_once_never_miss(hub: TestHub, mara: Person) -> None:
+async def test_lists_include_every_acknowledged_publish_under_concurrency(
+    hub: TestHub, mara: Person
+) -> None:
     """Whatever was answered with 201 is in each list asked for afterwards."""
     published: set[str] = set()
     done = asyncio.Event()
@@ -222,7 +226,9 @@ async def test_bytes_and_tags_are_the_same_after_a_restart_and_on_another_node(
     other.close()
 
 
-async def test_a_change_forgets_only_what_it_concerns(hub: TestHub, mara: Person) -> None:
+async def test_a_publish_invalidates_only_the_affected_resources(
+    hub: TestHub, mara: Person
+) -> None:
     await hub.organization("forest", mara)
     await mara.publish(package("acorn"))
     await mara.publish(package("plug"))
@@ -247,7 +253,7 @@ async def test_a_change_forgets_only_what_it_concerns(hub: TestHub, mara: Person
     }
 
 
-async def test_an_empty_registry_is_a_list_of_nothing_and_an_unknown_package_is_none(
+async def test_an_empty_registry_has_empty_lists_and_no_packages(
     hub: TestHub,
 ) -> None:
     assert await names(hub) == {}

@@ -1,4 +1,4 @@
-"""Pictures of READMEs from other hosts, and what a stranger's address must not reach."""
+"""The proxy for external README images, and its SSRF protection."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ async def fetcher(elsewhere: Elsewhere, clock: Clock) -> AsyncIterator[ImageProx
     await made.close()
 
 
-async def test_a_picture_is_fetched_once_and_kept(
+async def test_an_image_is_fetched_once_and_cached(
     fetcher: ImageProxy, elsewhere: Elsewhere
 ) -> None:
     found = await asyncio.gather(*(fetcher.get(f"{elsewhere.url}/a.png") for _ in range(5)))
@@ -115,7 +115,7 @@ async def test_a_picture_is_fetched_once_and_kept(
         "/missing.png",
     ],
 )
-async def test_what_is_no_harmless_picture_is_not_had(
+async def test_an_invalid_image_is_rejected_and_the_failure_is_cached(
     fetcher: ImageProxy, elsewhere: Elsewhere, path: str
 ) -> None:
     with pytest.raises(NotFound):
@@ -127,7 +127,7 @@ async def test_what_is_no_harmless_picture_is_not_had(
     assert elsewhere.asked[path] == asked
 
 
-async def test_a_kept_picture_outlives_its_host(
+async def test_a_cached_image_is_served_after_its_origin_deletes_it(
     fetcher: ImageProxy, elsewhere: Elsewhere, clock: Clock
 ) -> None:
     await fetcher.get(f"{elsewhere.url}/a.png")
@@ -143,7 +143,9 @@ def little_memory(monkeypatch):
 
 
 @pytest.mark.usefixtures("little_memory")
-async def test_memory_is_bounded(fetcher: ImageProxy, elsewhere: Elsewhere) -> None:
+async def test_the_image_cache_evicts_its_oldest_entries(
+    fetcher: ImageProxy, elsewhere: Elsewhere
+) -> None:
     for number in range(4):
         await fetcher.get(f"{elsewhere.url}/a.png?{number}")
     await fetcher.get(f"{elsewhere.url}/a.png?3")
@@ -171,7 +173,7 @@ async def test_memory_is_bounded(fetcher: ImageProxy, elsewhere: Elsewhere) -> N
         "http://\0/",
     ],
 )
-async def test_no_other_place_is_asked(
+async def test_disallowed_urls_and_redirects_are_not_fetched(
     fetcher: ImageProxy, elsewhere: Elsewhere, address: str
 ) -> None:
     port = str(elsewhere.port)
@@ -184,7 +186,7 @@ async def test_no_other_place_is_asked(
     assert set(elsewhere.asked) == {"/away.png"}
 
 
-async def test_nothing_of_this_network_is_asked(elsewhere: Elsewhere, clock: Clock) -> None:
+async def test_loopback_addresses_are_not_fetched(elsewhere: Elsewhere, clock: Clock) -> None:
     made = ImageProxy(clock, enabled=True, user_agent="test", ports=(elsewhere.port,))
     for host in ("127.0.0.1", "localhost", "127.1", "0.0.0.0", "[::]"):
         with pytest.raises(NotFound):
@@ -193,7 +195,7 @@ async def test_nothing_of_this_network_is_asked(elsewhere: Elsewhere, clock: Clo
     assert not elsewhere.asked
 
 
-async def test_a_hub_that_may_not_ask_does_not(elsewhere: Elsewhere, clock: Clock) -> None:
+async def test_a_disabled_image_proxy_sends_no_request(elsewhere: Elsewhere, clock: Clock) -> None:
     made = ImageProxy(
         clock, enabled=False, user_agent="test", allowed=lambda _: True, ports=(elsewhere.port,)
     )
@@ -235,5 +237,5 @@ async def test_a_proxy_is_used_where_the_environment_names_one(
         ("no address", False),
     ],
 )
-def test_only_the_public_network_is_public(address: str, public: bool) -> None:
+def test_only_globally_routable_addresses_are_public(address: str, public: bool) -> None:
     assert is_public(address) == public

@@ -23,7 +23,7 @@ async def judged(pair: Pair, lock: bytes) -> dict[str, list[str]]:
     }
 
 
-async def test_packages_of_the_upstream_are_judged(pair: Pair) -> None:
+async def test_the_check_reports_findings_for_upstream_packages(pair: Pair) -> None:
     for version in ("1.0.0", "1.1.0"):
         await pair.publish("pine", version)
     lock = mix_lock({"pine": "1.0.0", "nowhere": "1.0.0"})

@@ -1,4 +1,4 @@
-"""One shelf: own and upstream packages under one signature."""
+"""The merged repository serves hosted and upstream packages under one signature."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ async def test_names_and_versions_are_the_union_under_our_signature(pair: Pair) 
     }
 
 
-async def test_a_publish_here_or_there_is_in_the_union(pair: Pair) -> None:
+async def test_the_merged_list_includes_new_hosted_and_upstream_releases(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await read(pair, "/repo/versions")
     await pair.mara.publish(package("mine", "2.0.0"))
@@ -49,7 +49,7 @@ async def test_a_publish_here_or_there_is_in_the_union(pair: Pair) -> None:
     }
 
 
-async def test_an_upstream_package_says_the_same_under_our_signature(pair: Pair) -> None:
+async def test_an_upstream_entry_is_signed_again_with_an_unchanged_payload(pair: Pair) -> None:
     body = await pair.publish("pine", "1.0.0")
     theirs = await pair.upstream.nobody.get("/packages/pine")
     key = load_pem_public_key(pair.key_file.read_bytes())
@@ -60,14 +60,14 @@ async def test_an_upstream_package_says_the_same_under_our_signature(pair: Pair)
     assert (await pair.get("/repo/tarballs/pine-1.0.0.tar")).body == body
 
 
-async def test_own_packages_are_at_both_addresses_with_the_same_bytes(pair: Pair) -> None:
+async def test_hosted_entries_are_identical_in_both_repositories(pair: Pair) -> None:
     await pair.mara.publish(package("mine", "2.0.0"))
     root, shelf = await pair.get("/packages/mine"), await pair.get("/repo/packages/mine")
     assert (root.status, root.body) == (200, shelf.body)
     assert pair.between.requests["/packages/mine"] == 0
 
 
-async def test_the_shelf_tells_whether_a_copy_changed(pair: Pair) -> None:
+async def test_the_merged_repository_supports_conditional_requests(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     for path in ("/repo/packages/pine", "/repo/names", "/repo/versions"):
         first = await pair.get(path)
@@ -75,14 +75,14 @@ async def test_the_shelf_tells_whether_a_copy_changed(pair: Pair) -> None:
         assert first.headers["X-Cache"] == "MISS"
 
 
-async def test_without_its_upstream_the_shelf_has_our_packages(pair: Pair) -> None:
+async def test_the_merged_repository_lists_hosted_packages_during_an_outage(pair: Pair) -> None:
     await pair.mara.publish(package("mine", "2.0.0"))
     pair.between.fault = "503"
     names = wire.decode_names(await read(pair, "/repo/names"))
     assert [entry.name for entry in names.packages] == ["mine"]
 
 
-async def test_a_copy_on_the_shelf_survives_its_upstream(pair: Pair) -> None:
+async def test_the_merged_repository_serves_stale_entries_during_an_outage(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     before = await read(pair, "/repo/packages/pine")
     pair.between.fault = "reset"
@@ -91,7 +91,7 @@ async def test_a_copy_on_the_shelf_survives_its_upstream(pair: Pair) -> None:
     assert (await pair.get("/repo/packages/pine")).headers["X-Cache"] == "STALE"
 
 
-async def test_organizations_have_only_what_is_theirs(pair: Pair) -> None:
+async def test_organization_repositories_exclude_upstream_packages(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.hub.organization("acme", pair.mara)
     for base in ("/repos/acme", "/repo/repos/acme"):

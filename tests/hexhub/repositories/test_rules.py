@@ -1,4 +1,4 @@
-"""Rules at the point that every byte passes: both faces, HEAD, Range and kept copies alike."""
+"""Rules apply to both mirror routes, HEAD and Range requests, and cached files."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ async def rule(
 
 @pytest.mark.parametrize("base", FACES)
 @pytest.mark.parametrize("kept", [True, False], ids=["kept", "not kept"])
-async def test_a_refused_release_is_403_by_every_way_and_says_which_rule(
+async def test_every_request_for_a_blocked_release_is_403_and_names_the_rule(
     pair: Pair, base: str, kept: bool
 ) -> None:
     await pair.publish("pine", "1.0.0")
@@ -56,7 +56,7 @@ async def test_a_refused_release_is_403_by_every_way_and_says_which_rule(
         assert answer.headers["X-Hex-Message"].endswith('";level=warn')
 
 
-async def test_refused_releases_vanish_from_the_shelf(pair: Pair) -> None:
+async def test_the_merged_repository_omits_blocked_releases(pair: Pair) -> None:
     for version in ("1.0.0", "1.1.0", "2.0.0"):
         await pair.publish("pine", version)
     await rule(pair, "deny", "pine", "== 1.1.0")
@@ -68,7 +68,7 @@ async def test_refused_releases_vanish_from_the_shelf(pair: Pair) -> None:
     assert (await pair.get("/packages/pine")).body == theirs.body
 
 
-async def test_a_package_without_any_release_left_is_403_on_the_shelf(pair: Pair) -> None:
+async def test_a_fully_blocked_package_is_403_in_the_merged_repository(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await rule(pair, "deny", "pine")
     answer = await pair.get("/repo/packages/pine")
@@ -77,7 +77,7 @@ async def test_a_package_without_any_release_left_is_403_on_the_shelf(pair: Pair
     assert wire.decode_names(await read(pair, "/repo/names")).packages == ()
 
 
-async def test_a_cooldown_ends_by_itself(pair: Pair) -> None:
+async def test_a_release_is_served_after_its_cooldown(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     pair.hub.clock.ahead = timedelta(days=1)
     await rule(pair, "cooldown", value="7d")
@@ -88,7 +88,7 @@ async def test_a_cooldown_ends_by_itself(pair: Pair) -> None:
     assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
 
 
-async def test_a_release_that_is_retired_for_security_later_is_refused_though_kept(
+async def test_a_security_retirement_blocks_a_cached_release(
     pair: Pair,
 ) -> None:
     await pair.publish("pine", "1.0.0")
@@ -102,7 +102,7 @@ async def test_a_release_that_is_retired_for_security_later_is_refused_though_ke
     assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 403
 
 
-async def test_an_advisory_that_only_this_hub_was_given_counts_too(pair: Pair) -> None:
+async def test_a_locally_imported_advisory_blocks_an_upstream_release(pair: Pair) -> None:
     for version in ("1.0.0", "1.1.0"):
         await pair.publish("pine", version)
     await rule(pair, "advisory", value="high")
@@ -131,13 +131,13 @@ async def test_rules_fail_closed_when_nothing_is_known_of_a_release(pair: Pair) 
     assert answer.status in (403, 503)
 
 
-async def test_own_packages_are_not_concerned(pair: Pair) -> None:
+async def test_mirror_rules_do_not_apply_to_hosted_packages(pair: Pair) -> None:
     await pair.mara.publish(package("mine"))
     await rule(pair, "deny", "*")
     assert (await pair.get("/repo/tarballs/mine-1.0.0.tar")).status == 200
 
 
-async def test_a_removed_rule_no_longer_holds(pair: Pair) -> None:
+async def test_removing_a_rule_unblocks_the_package(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await rule(pair, "deny", "pine")
     assert (await pair.get("/repo/packages/pine")).status == 403
@@ -146,7 +146,7 @@ async def test_a_removed_rule_no_longer_holds(pair: Pair) -> None:
     assert (await pair.get("/repo/packages/pine")).status == 200
 
 
-async def test_caches_on_the_way_must_ask_again_while_rules_are_on(pair: Pair) -> None:
+async def test_tarballs_require_revalidation_while_rules_exist(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     path = "/tarballs/pine-1.0.0.tar"
     assert "max-age=604800" in (await pair.get(path)).headers["Cache-Control"]
@@ -154,7 +154,7 @@ async def test_caches_on_the_way_must_ask_again_while_rules_are_on(pair: Pair) -
     assert "must-revalidate" in (await pair.get(path)).headers["Cache-Control"]
 
 
-async def test_a_licence_is_asked_of_the_upstream_and_blocks_by_every_way(pair: Pair) -> None:
+async def test_a_license_rule_blocks_an_upstream_release_on_every_route(pair: Pair) -> None:
     for name, license in (("pine", "AGPL-3.0-only"), ("oak", "MIT")):
         assert (await pair.author.publish(package(name, licenses=[license]))).status == 201
     await rule(pair, "licence", value="deny AGPL-*")

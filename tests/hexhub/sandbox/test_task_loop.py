@@ -1,4 +1,4 @@
-"""A task that ran out of time leaves the process as good as new for the next one."""
+"""A worker remains usable after a task times out."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ task_loop.run({{"work": work, "stop": stop}})
 """
 
 
-async def test_an_import_is_never_left_half_way(
+async def test_a_task_timeout_never_leaves_a_partial_import(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "takes_long.py").write_text(SLOW)

@@ -1,4 +1,4 @@
-"""The catalogue: orders that are kept while packages change are those that sorting would give."""
+"""The package catalog updates its sort orders and totals incrementally."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ items = st.builds(
     first=st.lists(items, unique_by=lambda each: (each.repository, each.name)),
     changes=st.lists(st.tuples(items, st.booleans()), max_size=12),
 )
-def test_a_kept_order_is_what_sorting_gives(
+def test_an_incrementally_updated_order_equals_a_full_sort(
     sort: str, first: list[Item], changes: list[tuple[Item, bool]]
 ) -> None:
     here = {(each.repository, each.name): each for each in first}
@@ -75,7 +75,7 @@ def test_a_kept_order_is_what_sorting_gives(
         max_size=6,
     ),
 )
-def test_the_newest_are_the_newest_until_too_many_have_gone(
+def test_the_recent_list_stays_correct_across_additions_and_removals(
     first: list[int], changes: list[tuple[set[int], set[int]]]
 ) -> None:
     with pytest.MonkeyPatch.context() as patch:
@@ -117,7 +117,7 @@ def package(name: str, version: str, at: datetime) -> list[Record]:
     ]
 
 
-async def test_lists_totals_and_what_is_new_follow_each_publish(hub: TestHub) -> None:
+async def test_a_publish_updates_lists_totals_and_recent_releases(hub: TestHub) -> None:
     catalogue, store = hub.hub.search.packages, hub.hub.store
     today = hub.hub.now().date()
     for number, name in enumerate(("b", "c")):

@@ -1,4 +1,4 @@
-"""Documentation of upstream packages in the full-text search: what is kept, and may be read here."""
+"""Full-text search of cached upstream documentation."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ async def found(pair: Pair, text: str) -> list[tuple[str, str]]:
     return [(hit.package, hit.version) for hit in await search.find(text, ["hexpm"])]
 
 
-async def test_docs_of_the_upstream_are_found_once_they_were_read(pair: Pair) -> None:
+async def test_cached_upstream_docs_are_searchable(pair: Pair) -> None:
     await document(pair, "cache", "1.0.0", "kindling")
     await document(pair, "cache", "2.0.0-rc.1", "kindling")
     await document(pair, "cache", "1.10.0", "kindling and embers")
@@ -52,7 +52,7 @@ async def test_docs_of_the_upstream_are_found_once_they_were_read(pair: Pair) ->
     assert (await pair.get("/docs/cache/1.10.0/index.html")).status == 200
 
 
-async def test_what_is_evicted_is_not_found(pair: Pair) -> None:
+async def test_evicted_docs_are_removed_from_search(pair: Pair) -> None:
     await document(pair, "cache", "1.0.0", "kindling")
     await pair.get("/docs/cache/1.0.0/")
     assert await found(pair, "kindling") == [("cache", "1.0.0")]
@@ -62,7 +62,7 @@ async def test_what_is_evicted_is_not_found(pair: Pair) -> None:
     assert await found(pair, "kindling") == []
 
 
-async def test_docs_under_a_name_that_was_reserved_are_found_no_more(pair: Pair) -> None:
+async def test_reserving_a_name_removes_its_upstream_docs_from_search(pair: Pair) -> None:
     await document(pair, "cache", "1.0.0", "kindling")
     await pair.get("/docs/cache/1.0.0/")
     assert await found(pair, "kindling") == [("cache", "1.0.0")]
@@ -71,7 +71,7 @@ async def test_docs_under_a_name_that_was_reserved_are_found_no_more(pair: Pair)
     assert await found(pair, "kindling") == []
 
 
-async def test_a_full_index_takes_no_docs_of_the_upstream(
+async def test_a_full_index_skips_upstream_docs(
     pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(docs_search, "KEPT_ITEMS_MAX", 0)

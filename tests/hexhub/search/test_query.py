@@ -14,11 +14,11 @@ from tests.support.packages import Requirement, docs_archive, tarball
 
 
 @given(st.text(max_size=200))
-def test_no_text_fails(text: str) -> None:
+def test_any_text_parses_as_a_query(text: str) -> None:
     Query.parse(text)
 
 
-def test_filters_and_free_text_are_told_apart() -> None:
+def test_filters_are_separated_from_free_text() -> None:
     query = Query.parse('json name:jason* description:"fast parser" build_tool:mix x:y')
     assert query.text == "json"
     assert query.name == "jason*"
@@ -27,7 +27,7 @@ def test_filters_and_free_text_are_told_apart() -> None:
     assert query.ignored == ("x:y",)
 
 
-def test_a_broken_time_is_left_out() -> None:
+def test_an_invalid_timestamp_filter_is_ignored() -> None:
     soon = Query.parse("updated_after:soon")
     assert (soon.updated_after, soon.ignored) == (None, ("updated_after:soon",))
     assert Query.parse("updated_after:2026-01-01T00:00:00Z").updated_after is not None
@@ -84,7 +84,9 @@ async def fill(hub: TestHub, mara: Person) -> TestHub:
     ],
 )
 @pytest.mark.asyncio(loop_scope="module")
-async def test_packages_are_found(shared_shelf: TestHub, text: str, found: set[str]) -> None:
+async def test_a_query_returns_the_matching_packages(
+    shared_shelf: TestHub, text: str, found: set[str]
+) -> None:
     hub = shared_shelf.hub
     hits = await hub.search.packages.find(["hexpm"], Query.parse(text), "name", hub.now().date())
     assert {hit.name for hit in hits} == found
@@ -137,7 +139,7 @@ async def test_documentation_is_found_by_its_text_until_it_is_deleted(
         "searchData=" + "[" * 100_000,
     ],
 )
-async def test_search_data_of_strangers_is_believed_in_nothing(
+async def test_invalid_search_data_in_a_docs_archive_is_ignored(
     shelf: TestHub, mara: Person, data: str
 ) -> None:
     files = {"index.html": b"<body>fine", "dist/search_data-0123ABCD.js": data.encode()}
@@ -150,13 +152,11 @@ async def test_search_data_of_strangers_is_believed_in_nothing(
 @pytest.mark.parametrize(
     "text", ['"', "a OR b", "NEAR(a b)", "*", "title:x", "(((", "x" * 5000, "\0"]
 )
-async def test_no_question_is_an_expression_of_the_index(shelf: TestHub, text: str) -> None:
+async def test_query_text_is_not_interpreted_as_index_syntax(shelf: TestHub, text: str) -> None:
     assert await shelf.hub.search.docs.find(text, ["hexpm"]) == []
 
 
-async def test_what_is_found_reads_as_text_and_not_as_markdown(
-    shelf: TestHub, mara: Person
-) -> None:
+async def test_search_excerpts_omit_markdown_syntax(shelf: TestHub, mara: Person) -> None:
     doc = (
         "# Glow\n\nSee `Glow.fade/2` and the [guide](guide.md), ![a lamp](lamp.png).\n\n"
         "```elixir\nGlow.fade(:lamp)\n```\n\n> **Careful** with snake_case and 2 * 3."

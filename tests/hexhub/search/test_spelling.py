@@ -1,4 +1,4 @@
-"""What somebody meant who typed a slightly different name."""
+"""Suggestions for misspelled package names."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ NAMES = ("phoenix", "phoenix_html", "postgrex", "jason", "ecto", "plug", "nimble
         ("nimble parsek", "nimble_parsec"),
     ],
 )
-def test_a_slip_leads_to_the_name(typed: str, meant: str) -> None:
+def test_a_typo_suggests_the_intended_name(typed: str, meant: str) -> None:
     assert spelling.suggest_names(typed, NAMES)[0] == meant
 
 
 @pytest.mark.parametrize("typed", ["", "plu", "phoenix", "something else", "\0\0\0\0\0", "ü" * 500])
-def test_other_texts_mean_nothing(typed: str) -> None:
+def test_unrelated_text_does_not_suggest_the_name(typed: str) -> None:
     assert "phoenix" not in spelling.suggest_names(typed, NAMES)

@@ -1,4 +1,4 @@
-"""Found by its words is what asking every package would find."""
+"""The text index agrees with a linear scan."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def matches(key: Name, said: frozenset[str], text: str) -> bool:
     changes=st.lists(st.tuples(KEYS, st.one_of(st.none(), SAID)), max_size=12),
     texts=st.lists(TEXTS, min_size=1, max_size=4),
 )
-def test_what_is_found_is_what_each_package_says(
+def test_the_text_index_agrees_with_a_linear_scan(
     changes: list[tuple[Name, set[str] | None]], texts: list[str]
 ) -> None:
     words, here = TextIndex(), dict[Name, frozenset[str]]()

@@ -1,6 +1,6 @@
-"""What nobody in particular may see, with ANONYMOUS_READ in each of its modes.
+"""Anonymous access in each ANONYMOUS_READ mode.
 
-Each test walks the whole table of routes, so that a new one is closed unless it is named here.
+The tests cover the whole route table, so a new route must be closed unless it is listed here.
 """
 
 from __future__ import annotations
@@ -115,7 +115,9 @@ ACCEPTS: tuple[dict[str, str], ...] = (
 
 
 @pytest.mark.release
-async def test_nobody_learns_what_the_mode_does_not_show(closed_hub: TestHub, mode: str) -> None:
+async def test_no_route_leaks_hidden_packages_to_anonymous_callers(
+    closed_hub: TestHub, mode: str
+) -> None:
     """Nothing of a private package in any mode, and nothing of ours unless everything is open."""
     hidden = _secrets(PRIVATE_PACKAGE)
     if mode != "true":
@@ -134,7 +136,7 @@ async def test_nobody_learns_what_the_mode_does_not_show(closed_hub: TestHub, mo
 
 @pytest.mark.release
 @pytest.mark.parametrize("mode", ["mirror", "false"])
-async def test_everything_that_is_not_open_is_refused(closed_hub: TestHub, mode: str) -> None:
+async def test_non_public_routes_refuse_anonymous_callers(closed_hub: TestHub, mode: str) -> None:
     answered = []
     for route in app.router().routes:
         # With `mirror` pages are there, for the upstream's packages; that ours are not on them is
@@ -163,7 +165,7 @@ def _is_refused(route: Route, answer: Answer) -> bool:
 
 
 @pytest.mark.release
-async def test_nobody_changes_anything(closed_hub: TestHub, mode: str) -> None:
+async def test_anonymous_requests_change_no_data(closed_hub: TestHub, mode: str) -> None:
     """Also where all may read. What makes sign-ins and mails for a person is for that."""
     before = closed_hub.hub.store.applied, closed_hub.traces()
     for route in app.router().routes:
@@ -179,7 +181,9 @@ async def test_nobody_changes_anything(closed_hub: TestHub, mode: str) -> None:
     assert (closed_hub.hub.store.applied, closed_hub.traces()) == before
 
 
-async def test_the_api_says_401_and_the_repository_404(closed_hub: TestHub, mode: str) -> None:
+async def test_a_closed_hub_returns_401_from_the_api_and_404_from_the_repository(
+    closed_hub: TestHub, mode: str
+) -> None:
     nobody = closed_hub.nobody
     api = {
         "/api": 200,
@@ -218,7 +222,7 @@ async def test_the_api_says_401_and_the_repository_404(closed_hub: TestHub, mode
         assert (await nobody.get(path)).status == 200
 
 
-async def test_with_credentials_all_is_as_ever(closed_hub: TestHub, mode: str) -> None:
+async def test_authenticated_reads_work_in_every_mode(closed_hub: TestHub, mode: str) -> None:
     mara = await closed_hub.key("mara", "api")
     reader = await closed_hub.key("mara", "repositories")
     assert (await mara.get(f"/api/packages/{PUBLIC_PACKAGE}")).status == 200
@@ -232,7 +236,7 @@ async def test_with_credentials_all_is_as_ever(closed_hub: TestHub, mode: str) -
         assert (await wrong.get(f"/packages/{PUBLIC_PACKAGE}")).status == expected
 
 
-async def test_an_answer_for_one_reader_is_never_sent_to_another(
+async def test_an_authenticated_response_is_never_reused_for_anonymous_callers(
     closed_hub: TestHub, mode: str
 ) -> None:
     """Also when it could be answered from memory."""
@@ -249,14 +253,14 @@ async def test_an_answer_for_one_reader_is_never_sent_to_another(
         assert (await closed_hub.nobody.get(path)).status == (200 if open_to_all else 404)
 
 
-async def test_registration_stays_possible_where_it_is_open(tmp_path: Path) -> None:
+async def test_open_registration_works_without_anonymous_read(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, anonymous_read="false", registration="open") as hub:
         body = {"username": "otto", "email": "otto@example.org", "password": "a good password"}
         assert (await hub.nobody.post("/api/users", body)).status == 201
         assert (await hub.nobody.get("/api/users/otto")).status == 401
 
 
-async def test_people_are_shown_to_nobody_unless_everything_is(
+async def test_user_profiles_are_public_only_with_full_anonymous_read(
     closed_hub: TestHub, mode: str
 ) -> None:
     for name in ("mara", "not_here"):

@@ -1,4 +1,4 @@
-"""The cluster's routes on the public face: who may see what, and who may change it."""
+"""Access to the cluster's HTTP routes, and their errors."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ async def admin(hub: TestHub) -> Person:
     return await hub.user("ada", admin=True)
 
 
-async def test_anybody_sees_the_state_without_versions_addresses_and_disks(hub: TestHub) -> None:
+async def test_the_public_status_omits_versions_addresses_and_disk_space(hub: TestHub) -> None:
     answer = await hub.nobody.get("/api/cluster/status")
     assert answer.status == 200
     assert set(answer.value) == KEYS
@@ -43,7 +43,9 @@ async def test_anybody_sees_the_state_without_versions_addresses_and_disks(hub: 
     assert (answer.value["role"], answer.value["leader"]) == ("leader", "hex_hub1")
 
 
-async def test_an_administrator_sees_them(hub: TestHub, admin: Person, mara: Person) -> None:
+async def test_the_administrator_status_includes_version_and_disk_space(
+    hub: TestHub, admin: Person, mara: Person
+) -> None:
     assert set((await mara.get("/api/cluster/status")).value) == KEYS
     seen = (await admin.get("/api/cluster/status")).value
     assert {"version", "disk_free"} <= set(seen)
@@ -59,13 +61,13 @@ async def test_only_an_administrator_changes_the_cluster(
     assert (await reader.post(path)).status == 401
 
 
-async def test_a_node_with_data_is_told_what_joining_would_throw_away(admin: Person) -> None:
+async def test_joining_with_existing_data_requires_discard(admin: Person) -> None:
     answer = await admin.post("/api/cluster/join", {"target": "b@127.0.0.1:1"})
     assert answer.status == 409
     assert "--force --discard hex_hub1" in answer.value["message"]
 
 
-async def test_what_is_discarded_must_be_this_nodes(admin: Person) -> None:
+async def test_discard_must_name_the_local_node(admin: Person) -> None:
     wrong = {"target": "b@127.0.0.1:1", "discard": "b"}
     answer = await admin.post("/api/cluster/join", wrong)
     assert answer.status == 422
@@ -73,7 +75,7 @@ async def test_what_is_discarded_must_be_this_nodes(admin: Person) -> None:
 
 
 @pytest.mark.parametrize("target", [None, 7, "", "b", "b@h:0"])
-async def test_a_target_that_is_no_address_is_refused(admin: Person, target: object) -> None:
+async def test_an_invalid_join_target_is_422(admin: Person, target: object) -> None:
     answer = await admin.post("/api/cluster/join", {"target": target, "discard": "hex_hub1"})
     assert answer.status == 422
     assert set(answer.errors) == {"target"}
@@ -93,7 +95,7 @@ async def test_a_lone_node_has_nothing_to_leave(admin: Person) -> None:
 @pytest.mark.parametrize(
     ("agent", "status"), [("Hex/2.1.1", 503), ("hex_core/0.10.1 (httpc) (OTP/25)", 500)]
 )
-async def test_when_too_many_writes_wait_the_next_is_told_at_once(
+async def test_a_full_write_queue_rejects_a_publish_with_retry_after(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch, agent: str, status: int
 ) -> None:
     """rebar3 would print a 503 as success."""
@@ -106,7 +108,7 @@ async def test_when_too_many_writes_wait_the_next_is_told_at_once(
     assert hub.hub.store.applied == before
 
 
-async def test_clients_that_would_wait_for_ever_are_told_to_give_up_when_a_trouble_lasts(
+async def test_retry_after_is_omitted_during_a_long_overload(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Erlang's HTTP client repeats by itself what is to be tried again within 100 s."""
@@ -119,7 +121,7 @@ async def test_clients_that_would_wait_for_ever_are_told_to_give_up_when_a_troub
     assert told == [True, True, False, False, True]
 
 
-async def test_a_node_is_blank_until_a_person_made_something(hub: TestHub) -> None:
+async def test_a_node_is_blank_until_a_user_is_created(hub: TestHub) -> None:
     def is_blank() -> bool:
         view: View
         with hub.hub.store.view() as view:
@@ -130,7 +132,7 @@ async def test_a_node_is_blank_until_a_person_made_something(hub: TestHub) -> No
     assert not is_blank()
 
 
-async def test_the_health_says_that_other_nodes_refuse_a_link(
+async def test_health_reports_rejected_peer_connections(
     hub: TestHub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "refused" not in (await hub.nobody.get("/health")).value["parts"]["cluster"]

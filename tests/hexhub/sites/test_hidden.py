@@ -1,4 +1,4 @@
-"""What is hidden takes the same work to refuse as what is not there, so that no clock tells them apart."""
+"""Hidden and missing resources take the same work to refuse, which prevents timing attacks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How a node tells of its upstream."""
+"""The upstream's state in health checks, metrics and the setup page."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.hexhub.hubs import TestHub
 from tests.hexhub.mirrors import Pair
 
 
-async def test_health_reports_the_upstream_and_stays_well_without_it(pair: Pair) -> None:
+async def test_health_reports_an_upstream_outage_without_failing(pair: Pair) -> None:
     well = await pair.get("/health")
     assert well.value["parts"]["upstream"] == {
         "ok": True,
@@ -25,7 +25,7 @@ async def test_health_reports_the_upstream_and_stays_well_without_it(pair: Pair)
     assert (await pair.get("/health/ready")).status == 200
 
 
-async def test_metrics_count_answers_requests_and_refusals(pair: Pair) -> None:
+async def test_metrics_count_responses_requests_and_refusals(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.get("/packages/pine")
     await pair.get("/packages/pine")
@@ -41,7 +41,7 @@ async def test_metrics_count_answers_requests_and_refusals(pair: Pair) -> None:
         assert line in text.splitlines()
 
 
-async def test_the_set_up_page_has_the_lines_of_both_faces(pair: Pair) -> None:
+async def test_the_setup_page_has_mirror_and_full_setup_commands(pair: Pair) -> None:
     url = pair.hub.hub.url
     page = (await pair.get("/setup", accept="text/html")).body.decode()
     page = re.sub("<[^>]+>", "", page)
@@ -49,7 +49,7 @@ async def test_the_set_up_page_has_the_lines_of_both_faces(pair: Pair) -> None:
     assert f"curl -fsSO {url}/hexhub-setup" in page
 
 
-async def test_a_hub_without_an_upstream_does_not_speak_of_one(hub: TestHub) -> None:
+async def test_health_setup_and_metrics_omit_a_disabled_upstream(hub: TestHub) -> None:
     health = await hub.nobody.get("/health")
     assert "upstream" not in health.value["parts"]
     assert b"mirror_url http" not in (await hub.nobody.get("/setup", accept="text/html")).body

@@ -70,7 +70,9 @@ FILES = (
 
 
 @pytest.mark.parametrize("file", FILES)
-async def test_the_public_repository_is_the_same_at_each_address(hub: TestHub, file: str) -> None:
+async def test_the_public_repository_is_identical_under_every_url_prefix(
+    hub: TestHub, file: str
+) -> None:
     answers = [await hub.nobody.get(base + file) for base in BASES]
     assert {answer.status for answer in answers} == {200}
     assert len({answer.body for answer in answers}) == 1
@@ -78,7 +80,7 @@ async def test_the_public_repository_is_the_same_at_each_address(hub: TestHub, f
 
 
 @pytest.mark.parametrize("base", BASES)
-async def test_the_public_registry_says_what_was_published(hub: TestHub, base: str) -> None:
+async def test_the_public_registry_lists_published_releases(hub: TestHub, base: str) -> None:
     assert list(await names(hub, base=base)) == ["acorn", "large"]
     assert (await versions(hub, base=base))["acorn"].versions == ("1.0.0",)
     release = (await registry_package(hub, "acorn", base=base)).releases[0]
@@ -87,7 +89,7 @@ async def test_the_public_registry_says_what_was_published(hub: TestHub, base: s
 
 
 @pytest.mark.parametrize("base", ["", "/repo"])
-async def test_a_private_registry_bears_the_bare_name_of_the_organization(
+async def test_a_private_registry_is_named_after_its_organization(
     hub: TestHub, people: dict[str, Person], base: str
 ) -> None:
     """T10; the decoders compare the name."""
@@ -117,7 +119,7 @@ async def test_a_private_registry_bears_the_bare_name_of_the_organization(
         ("nobody", False),
     ],
 )
-async def test_private_files_are_for_keys_that_may_read_them(
+async def test_private_files_require_a_key_with_repository_access(
     people: dict[str, Person], base: str, who: str, may: bool
 ) -> None:
     for file in (
@@ -143,7 +145,7 @@ def _shown(answer: Any) -> tuple[int, bytes, dict[str, str]]:
 
 
 @pytest.mark.parametrize("who", ["otto", "api_only", "wrong", "nobody", "revoked"])
-async def test_what_is_hidden_looks_like_what_is_not_there(
+async def test_private_and_missing_files_have_identical_responses(
     people: dict[str, Person], who: str
 ) -> None:
     caller = people[who]
@@ -178,7 +180,7 @@ async def test_what_is_hidden_looks_like_what_is_not_there(
         ("api_only", None),
     ],
 )
-async def test_only_the_holder_of_an_ended_key_hears_that_it_ended(
+async def test_only_a_revoked_or_expired_key_gets_an_explanation(
     people: dict[str, Person], who: str, said: str | None
 ) -> None:
     answer = await people[who].get("/repos/forest/packages/oak")
@@ -192,9 +194,7 @@ async def test_only_the_holder_of_an_ended_key_hears_that_it_ended(
 
 
 @pytest.mark.parametrize("who", ["wrong", "revoked", "api_only", "nobody", "mara"])
-async def test_public_files_take_no_notice_of_credentials(
-    people: dict[str, Person], who: str
-) -> None:
+async def test_public_files_ignore_credentials(people: dict[str, Person], who: str) -> None:
     for file in FILES:
         answer = await people[who].get(file)
         assert answer.status == 200
@@ -202,7 +202,7 @@ async def test_public_files_take_no_notice_of_credentials(
         assert answer.headers["Cache-Control"].startswith("public")
 
 
-async def test_a_key_may_come_raw_behind_bearer_or_as_a_password(
+async def test_a_key_is_accepted_raw_as_a_bearer_token_or_as_a_password(
     hub: TestHub, people: dict[str, Person]
 ) -> None:
     secret = people["mara"].authorization or ""
@@ -219,7 +219,7 @@ async def test_a_key_may_come_raw_behind_bearer_or_as_a_password(
             assert (await connection.answer()).status == 404
 
 
-async def test_a_revoked_key_and_a_left_organization_end_access_at_once(
+async def test_a_revoked_key_loses_repository_access_immediately(
     hub: TestHub, people: dict[str, Person]
 ) -> None:
     mara = people["mara"]
@@ -246,7 +246,9 @@ async def test_the_registry_is_gzip_with_nothing_after_it(hub: TestHub) -> None:
         assert answer.body[4:8] == bytes(4), "no time in the gzip header"
 
 
-async def test_optional_is_left_out_unless_true(hub: TestHub, people: dict[str, Person]) -> None:
+async def test_the_optional_dependency_flag_is_omitted_unless_true(
+    hub: TestHub, people: dict[str, Person]
+) -> None:
     """T7: Gleam takes the mere presence of the field for true."""
     mara = people["mara"]
     await mara.publish(package("needy", requirements={"acorn": Requirement("~> 1.0")}))
@@ -255,7 +257,7 @@ async def test_optional_is_left_out_unless_true(hub: TestHub, people: dict[str, 
     await mara.delete("/api/packages/needy/releases/1.0.0")
 
 
-async def test_the_public_key_is_spki_and_always_there(
+async def test_the_public_key_is_served_as_spki_to_every_caller(
     hub: TestHub, people: dict[str, Person]
 ) -> None:
     """T8, T9."""
@@ -272,7 +274,7 @@ async def test_the_public_key_is_spki_and_always_there(
             assert answer.body.endswith(b"-----END PUBLIC KEY-----\n")
 
 
-async def test_the_list_of_newer_clients_is_empty(hub: TestHub) -> None:
+async def test_the_hex_client_list_is_empty_without_an_upstream(hub: TestHub) -> None:
     for path in ("/installs/hex-1.x.csv", "/repo/installs/hex-1.x.csv"):
         answer = await hub.nobody.get(path)
         assert (answer.status, answer.body) == (200, b"")
@@ -304,7 +306,7 @@ async def test_the_list_of_newer_clients_is_empty(hub: TestHub) -> None:
         "/repos//names",
     ],
 )
-async def test_what_is_not_there_is_a_short_text(hub: TestHub, path: str) -> None:
+async def test_a_missing_file_returns_a_short_404(hub: TestHub, path: str) -> None:
     async with wire(hub.url) as connection:
         connection.head("GET", path)
         answer = await connection.answer()
@@ -324,7 +326,7 @@ async def test_slashes_are_collapsed(hub: TestHub) -> None:
             assert (await connection.answer()).status == 200
 
 
-async def test_a_plus_is_the_same_raw_and_escaped(hub: TestHub) -> None:
+async def test_raw_and_percent_encoded_tarball_paths_are_equivalent(hub: TestHub) -> None:
     """A version with build data cannot be published; both forms are refused alike, not crashed."""
     for form in ("+", "%2B", "%2b"):
         answer = await hub.nobody.get(f"/tarballs/acorn-1.0.0{form}build.tar")
@@ -333,7 +335,9 @@ async def test_a_plus_is_the_same_raw_and_escaped(hub: TestHub) -> None:
 
 
 @pytest.mark.parametrize("name", ["acorn", "large"])
-async def test_a_tarball_has_a_tag_and_answers_conditions(hub: TestHub, name: str) -> None:
+async def test_a_tarball_has_an_etag_and_supports_conditional_requests(
+    hub: TestHub, name: str
+) -> None:
     """T3, T4, T14. `large` comes from the disk, `acorn` from memory after the first time."""
     path = f"/tarballs/{name}-1.0.0.tar"
     body = {"acorn": TARBALL, "large": LARGE}[name]
@@ -368,7 +372,7 @@ async def test_a_tarball_has_a_tag_and_answers_conditions(hub: TestHub, name: st
         ("bytes=10-99999999", slice(10, None)),
     ],
 )
-async def test_a_range_is_answered_in_part(
+async def test_a_range_request_returns_partial_content(
     hub: TestHub, name: str, wanted: str, part: slice
 ) -> None:
     body = {"acorn": TARBALL, "large": LARGE}[name]
@@ -397,7 +401,7 @@ async def test_a_range_is_answered_in_part(
         "",
     ],
 )
-async def test_what_is_no_single_range_gets_everything(
+async def test_an_invalid_or_multipart_range_returns_the_whole_file(
     hub: TestHub, name: str, wanted: str
 ) -> None:
     body = {"acorn": TARBALL, "large": LARGE}[name]
@@ -414,7 +418,7 @@ async def test_a_range_beyond_the_end_is_416(hub: TestHub, name: str, wanted: st
     assert answer.headers["Content-Range"] == f"bytes */{size}"
 
 
-async def test_a_range_of_another_version_gets_everything(hub: TestHub) -> None:
+async def test_a_mismatched_if_range_returns_the_whole_file(hub: TestHub) -> None:
     path = "/tarballs/acorn-1.0.0.tar"
     tag = (await hub.nobody.head(path)).headers["ETag"]
     same = await hub.nobody.get(path, Range="bytes=0-9", If_Range=tag)
@@ -426,7 +430,7 @@ async def test_a_range_of_another_version_gets_everything(hub: TestHub) -> None:
     assert fresh.status == 304
 
 
-async def test_registry_files_answer_conditions(hub: TestHub) -> None:
+async def test_registry_files_support_conditional_requests(hub: TestHub) -> None:
     for file in ("/names", "/versions", "/packages/acorn"):
         first = await hub.nobody.get(file)
         fresh = await hub.nobody.get(file, If_None_Match=first.headers["ETag"])
@@ -436,7 +440,7 @@ async def test_registry_files_answer_conditions(hub: TestHub) -> None:
         assert (await hub.nobody.get(file, If_None_Match='"x"')).body == first.body
 
 
-async def test_what_may_still_change_is_asked_for_again_and_what_may_not_is_kept(
+async def test_only_immutable_public_tarballs_have_a_long_cache_lifetime(
     hub: TestHub, people: dict[str, Person]
 ) -> None:
     def age(answer: Any) -> str:
@@ -472,7 +476,7 @@ async def test_a_replaced_release_is_the_new_one_everywhere(
     assert (await hub.nobody.get("/packages/swift")).status == 404
 
 
-async def test_fetches_are_counted_once_each_and_heads_and_parts_not(
+async def test_download_counts_exclude_head_and_range_requests(
     hub: TestHub, people: dict[str, Person]
 ) -> None:
     mara = people["mara"]
@@ -508,7 +512,7 @@ async def test_fetches_are_counted_once_each_and_heads_and_parts_not(
         ("application/vnd.hex+erlang, */*;q=0.1", "api"),
     ],
 )
-async def test_a_package_at_the_root_is_what_the_accept_header_says(
+async def test_the_accept_header_selects_the_registry_or_api_at_the_root(
     hub: TestHub, people: dict[str, Person], accept: str | None, serves: str
 ) -> None:
     headers = {"Accept": accept} if accept else {}
@@ -540,7 +544,7 @@ async def test_a_package_at_the_root_is_what_the_accept_header_says(
         "/repos/forest/packages/oak/releases/1.0.0",
     ],
 )
-async def test_the_rest_of_the_api_is_at_the_root_too(
+async def test_api_reads_also_work_without_the_api_prefix(
     people: dict[str, Person], path: str, accept: str | None
 ) -> None:
     headers = {"Accept": accept} if accept else {}
@@ -551,7 +555,7 @@ async def test_the_rest_of_the_api_is_at_the_root_too(
     assert at_root.value == below.value
 
 
-async def test_a_key_and_a_package_can_be_made_at_the_root(people: dict[str, Person]) -> None:
+async def test_api_writes_also_work_without_the_api_prefix(people: dict[str, Person]) -> None:
     mara = people["mara"]
     assert (await mara.post("/keys", {"name": "rooted"})).status == 201
     assert (await mara.post("/publish", data=package("rooted"))).status == 201

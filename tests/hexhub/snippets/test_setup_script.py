@@ -112,7 +112,7 @@ DISCOVERY = {
 
 
 @pytest.mark.parametrize("case", DISCOVERY)
-def test_project_discovery(machine, case):
+def test_the_script_discovers_the_projects_in_each_layout(machine, case):
     files, expected = DISCOVERY[case]
     write(machine, files)
     assert machine.run("escript ~/script projects").strip().splitlines() == expected
@@ -167,7 +167,7 @@ def neighbors(file):
 
 
 @pytest.mark.parametrize("case", EDITS)
-def test_an_automatic_edit(machine, case):
+def test_the_script_edits_supported_project_files_automatically(machine, case):
     file, source, expected = EDITS[case]
     write(machine, neighbors(file) | {file: source})
 

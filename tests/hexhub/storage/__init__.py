@@ -1,1 +1,1 @@
-"""Tests of stored objects and bodies on their way in."""
+"""Tests of object storage and upload spooling."""

@@ -1,4 +1,4 @@
-"""A bucket for tests: a real S3 server in a thread, and a proxy before it that fails as told.
+"""An S3 server in a thread, behind a fault-injecting proxy.
 
 With TEST_S3_SERVER another server is used, such as MinIO at http://127.0.0.1:9000; TEST_S3_KEY and
 TEST_S3_SECRET are its credentials.

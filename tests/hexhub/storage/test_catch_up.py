@@ -1,4 +1,4 @@
-"""A node that lacks objects brings them, without being asked."""
+"""A node fetches its missing objects in the background."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ async def _until_held(node: One) -> None:
     await eventually(lambda: node.holds(NAME) and not node.storage.behind)
 
 
-async def test_what_was_missed_is_brought_at_the_start(tmp_path: Path) -> None:
+async def test_missing_objects_are_fetched_at_startup(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         await one.storage.keep(one.spooled(CONTENT))
         await store.transact(_point, NAME)
@@ -62,7 +62,7 @@ async def test_what_was_missed_is_brought_at_the_start(tmp_path: Path) -> None:
             await _until_held(two)
 
 
-async def test_what_is_new_is_brought_as_soon_as_it_is_pointed_to(tmp_path: Path) -> None:
+async def test_a_newly_referenced_object_is_fetched(tmp_path: Path) -> None:
     async with (
         several(tmp_path, 2) as (one, two),
         _tables(tmp_path) as store,
@@ -76,7 +76,7 @@ async def test_what_is_new_is_brought_as_soon_as_it_is_pointed_to(tmp_path: Path
         assert not two.storage.behind
 
 
-async def test_what_no_peer_has_is_counted_and_brought_later(tmp_path: Path) -> None:
+async def test_an_unavailable_object_is_counted_and_fetched_later(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
         await store.transact(_point, NAME)
         async with _catching_up(two, store):

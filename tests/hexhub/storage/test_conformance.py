@@ -1,4 +1,4 @@
-"""What every storage must do, whichever it is: one suite for all of them."""
+"""The conformance suite for every storage backend."""
 
 from __future__ import annotations
 
@@ -73,7 +73,9 @@ BODIES = [b"", b"x", b"a package" * 1000, bytes(range(256)) * 9000]
 
 
 @pytest.mark.parametrize("body", BODIES, ids=len)
-async def test_what_was_put_is_read_as_it_was(storage: Storage, spool: Spool, body: bytes) -> None:
+async def test_a_stored_object_is_read_back_whole_and_by_range(
+    storage: Storage, spool: Spool, body: bytes
+) -> None:
     checksum = await put(storage, spool, body)
     blob = await storage.open(checksum)
     assert blob.size == len(body)
@@ -85,14 +87,16 @@ async def test_what_was_put_is_read_as_it_was(storage: Storage, spool: Spool, bo
     assert storage.damaged == 0
 
 
-async def test_an_object_of_several_parts_is_whole(storage: Storage, spool: Spool) -> None:
+async def test_a_multipart_object_round_trips(storage: Storage, spool: Spool) -> None:
     body = hashlib.sha256(b"seed").digest() * (PART // 32 * 2 + 1000)
     checksum = await put(storage, spool, body)
     assert (await storage.open(checksum)).size == len(body)
     assert await read(storage, checksum) == body
 
 
-async def test_it_is_tried_out_and_nothing_stays(storage: Storage, spool: Spool) -> None:
+async def test_the_storage_probe_succeeds_and_leaves_no_object(
+    storage: Storage, spool: Spool
+) -> None:
     steps = await probe(storage, spool)
     assert [(step.name, step.error) for step in steps] == [
         ("written", None),
@@ -102,7 +106,7 @@ async def test_it_is_tried_out_and_nothing_stays(storage: Storage, spool: Spool)
     assert [name async for name in storage.names()] == []
 
 
-async def test_pieces_are_bounded(storage: Storage, spool: Spool) -> None:
+async def test_read_chunks_are_at_most_one_mib(storage: Storage, spool: Spool) -> None:
     body = bytes(3 << 20)
     blob = await storage.open(await put(storage, spool, body))
     sizes = [len(chunk) async for chunk in blob.chunks(0, blob.size)]
@@ -110,12 +114,12 @@ async def test_pieces_are_bounded(storage: Storage, spool: Spool) -> None:
     assert sum(sizes) == len(body)
 
 
-async def test_what_is_not_there_is_not_found(storage: Storage) -> None:
+async def test_a_missing_object_raises_not_found(storage: Storage) -> None:
     with pytest.raises(NotFound):
         await storage.open(hashlib.sha256(b"nothing").digest())
 
 
-async def test_putting_twice_changes_nothing_and_leaves_no_file(
+async def test_put_is_idempotent_and_leaves_no_spool_file(
     storage: Storage, spool: Spool, tmp_path: Path
 ) -> None:
     first = await put(storage, spool, b"twice")
@@ -124,13 +128,15 @@ async def test_putting_twice_changes_nothing_and_leaves_no_file(
     assert list((tmp_path / "spool").iterdir()) == []
 
 
-async def test_many_may_put_the_same_at_once(storage: Storage, spool: Spool) -> None:
+async def test_concurrent_puts_of_one_object_succeed(storage: Storage, spool: Spool) -> None:
     body = b"same" * 5000
     found = await asyncio.gather(*(put(storage, spool, body) for _ in range(8)))
     assert await read(storage, found[0]) == body
 
 
-async def test_a_sweep_takes_what_is_old_and_not_to_be_kept(storage: Storage, spool: Spool) -> None:
+async def test_a_sweep_deletes_only_old_unreferenced_objects(
+    storage: Storage, spool: Spool
+) -> None:
     kept = await put(storage, spool, b"kept")
     left = await put(storage, spool, b"left")
     assert await storage.sweep([kept], older_than_s=3600) == 0
@@ -139,7 +145,9 @@ async def test_a_sweep_takes_what_is_old_and_not_to_be_kept(storage: Storage, sp
     assert await read(storage, kept) == b"kept"
 
 
-async def test_keeping_is_enough_to_read(storage: Storage, spool: Spool, tmp_path: Path) -> None:
+async def test_an_object_stored_with_keep_is_readable(
+    storage: Storage, spool: Spool, tmp_path: Path
+) -> None:
     async with spool.take(pieces(b"kept copy"), 100) as spooled:
         assert isinstance(spooled, Spooled)
         await storage.keep(spooled)

@@ -147,7 +147,9 @@ async def test_replaced_lists_do_not_count_toward_the_safety_limit(
     assert await metric(hub, "hexhub_storage_gc_halted") == halts
 
 
-async def test_object_uploaded_again_after_the_listing_is_kept(tmp_path, s3_server, monkeypatch):
+async def test_object_uploaded_again_after_the_listing_is_retained(
+    tmp_path, s3_server, monkeypatch
+):
     bucket = await buckets.make_bucket(s3_server)
     async with hubs.running(tmp_path, **settings(s3_server, bucket.name)) as hub:
         await publish(hub, "acorn")
@@ -181,7 +183,7 @@ async def test_a_lagging_member_catches_up_before_it_sweeps(tmp_path, monkeypatc
     ("garbage", "in_use", "is_implausible"),
     [(0, 0, False), (1, 0, True), (10, 1, False), (11, 10, True), (11, 11, False)],
 )
-def test_the_safety_limit(garbage, in_use, is_implausible):
+def test_a_plan_above_the_safety_limit_is_implausible(garbage, in_use, is_implausible):
     plan = Plan(set(), 0, 0.0, garbage + in_use, in_use, [None] * garbage)
     assert plan.implausible == is_implausible
 

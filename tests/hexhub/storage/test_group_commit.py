@@ -1,4 +1,4 @@
-"""Small objects that share a sync: none is lost, whatever a crash leaves of their files."""
+"""Small objects share one fsync, and survive a crash."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def crashed(folder: Path, to: Path) -> Path:
 BODIES = [b"", b"x", *(f"package {number} ".encode() * 500 for number in range(20))]
 
 
-async def test_what_arrives_together_shares_a_sync(
+async def test_concurrent_puts_share_one_fsync(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     syncs: list[int] = []
@@ -93,7 +93,7 @@ async def test_what_arrives_together_shares_a_sync(
     assert journals(tmp_path) == []
 
 
-async def test_nobody_sees_an_object_that_is_not_durable_yet(
+async def test_an_object_is_invisible_until_it_is_durable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     writing, go_on = threading.Event(), threading.Event()
@@ -135,7 +135,7 @@ def zeros(path: Path) -> None:
 
 
 @pytest.mark.parametrize("lose", [gone, emptied, zeros])
-async def test_a_start_brings_back_what_a_loss_of_power_took(
+async def test_startup_restores_lost_objects_from_the_journal(
     tmp_path: Path, lose: Callable[[Path], None]
 ) -> None:
     folder = tmp_path / "node"
@@ -234,7 +234,7 @@ def _write(path: Path, content: bytes) -> None:
 
 
 @pytest.mark.parametrize("seed", range(4))
-async def test_no_loss_of_power_takes_what_was_acknowledged(
+async def test_power_loss_never_loses_an_acknowledged_object(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
     chance = random.Random(seed)
@@ -271,7 +271,7 @@ async def test_no_loss_of_power_takes_what_was_acknowledged(
         await storage.close()
 
 
-async def test_an_erased_object_leaves_the_journal_too(tmp_path: Path) -> None:
+async def test_erasing_an_object_removes_it_from_the_journal(tmp_path: Path) -> None:
     folder = tmp_path / "node"
     storage = opened(folder)
     secret, other, last = await put(storage, folder, b"a secret" * 100, b"other", b"last")
@@ -285,7 +285,7 @@ async def test_an_erased_object_leaves_the_journal_too(tmp_path: Path) -> None:
     await storage.close()
 
 
-async def test_a_damaged_record_is_told_and_takes_no_other_with_it(tmp_path: Path) -> None:
+async def test_a_damaged_record_is_logged_and_does_not_affect_others(tmp_path: Path) -> None:
     folder = tmp_path / "node"
     storage = opened(folder)
     first, hit, last = [
@@ -311,7 +311,7 @@ async def test_a_damaged_record_is_told_and_takes_no_other_with_it(tmp_path: Pat
         await storage.close()
 
 
-async def test_a_torn_end_says_nothing(tmp_path: Path) -> None:
+async def test_a_torn_last_record_is_ignored_silently(tmp_path: Path) -> None:
     folder = tmp_path / "node"
     storage = opened(folder)
     (kept,) = await put(storage, folder, b"kept")
@@ -334,7 +334,7 @@ async def test_a_torn_end_says_nothing(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("number", "raised"), [(errno.ENOSPC, StorageFull), (errno.EROFS, StorageReadOnly)]
 )
-async def test_a_failed_write_is_told_and_later_ones_succeed(
+async def test_a_failed_write_raises_an_error_and_later_writes_succeed(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     call: str,
@@ -366,7 +366,7 @@ async def test_a_failed_write_is_told_and_later_ones_succeed(
     await storage.close()
 
 
-async def test_a_journal_stays_until_its_objects_could_be_synced(
+async def test_the_journal_is_retained_until_its_objects_are_synced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fails(_: FileSystem) -> None:
@@ -390,7 +390,7 @@ async def test_a_journal_stays_until_its_objects_could_be_synced(
     await storage.close()
 
 
-async def test_a_lost_write_is_made_again_from_the_journal(
+async def test_an_object_is_rewritten_from_the_journal_after_a_failed_sync(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The system tells of it once, and may go on showing what never reached the disk."""
@@ -412,7 +412,7 @@ async def test_a_lost_write_is_made_again_from_the_journal(
     assert journals(tmp_path) == []
 
 
-async def test_a_journal_holds_few_objects_however_small_they_are(
+async def test_the_journal_is_flushed_at_its_object_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each costs a start after a crash a file."""
@@ -424,7 +424,7 @@ async def test_a_journal_holds_few_objects_however_small_they_are(
     await storage.close()
 
 
-async def test_a_quiet_journal_is_emptied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_idle_journal_is_flushed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(group_commit, "IDLE_S", 0.01)
     storage = opened(tmp_path)
     for body in (b"one", b"two"):
@@ -433,7 +433,7 @@ async def test_a_quiet_journal_is_emptied(tmp_path: Path, monkeypatch: pytest.Mo
     await storage.close()
 
 
-async def test_where_nothing_syncs_a_whole_file_system_each_is_synced_by_itself(
+async def test_objects_bypass_the_journal_without_syncfs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("hexhub.storage.file_system.SYNCFS_TYPES", {})
@@ -444,7 +444,7 @@ async def test_where_nothing_syncs_a_whole_file_system_each_is_synced_by_itself(
     await storage.close()
 
 
-async def test_a_second_process_leaves_the_journal_alone(tmp_path: Path) -> None:
+async def test_a_second_process_does_not_touch_the_journal(tmp_path: Path) -> None:
     storage = opened(tmp_path)
     checksums = await put(storage, tmp_path, *BODIES)
     other = opened(tmp_path)
@@ -455,7 +455,7 @@ async def test_a_second_process_leaves_the_journal_alone(tmp_path: Path) -> None
     await storage.close()
 
 
-async def test_who_stops_waiting_harms_nobody(tmp_path: Path) -> None:
+async def test_a_canceled_put_does_not_affect_its_batch(tmp_path: Path) -> None:
     storage = opened(tmp_path)
     tasks = [asyncio.create_task(put(storage, tmp_path, body)) for body in BODIES]
     await asyncio.sleep(0)
@@ -466,7 +466,7 @@ async def test_who_stops_waiting_harms_nobody(tmp_path: Path) -> None:
     await storage.close()
 
 
-async def test_sweeps_never_take_what_replaces_an_old_object(tmp_path: Path) -> None:
+async def test_a_concurrent_sweep_never_deletes_a_rewritten_object(tmp_path: Path) -> None:
     storage = opened(tmp_path)
     for _ in range(40):
         (checksum,) = await put(storage, tmp_path, b"body")
@@ -479,7 +479,7 @@ async def test_sweeps_never_take_what_replaces_an_old_object(tmp_path: Path) -> 
     await storage.close()
 
 
-def test_a_journal_is_read_whatever_lies_in_it(tmp_path: Path) -> None:
+def test_a_corrupt_journal_never_yields_wrong_data(tmp_path: Path) -> None:
     chance = random.Random(7)
     path = tmp_path / "1"
     bodies = [chance.randbytes(chance.randint(0, 300)) for _ in range(8)]

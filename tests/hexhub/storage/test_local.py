@@ -1,4 +1,4 @@
-"""Objects in a local folder: durable before they count, verified, swept with grace."""
+"""Local object storage: durability, verification, garbage collection and spooling."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def spool(tmp_path: Path) -> Spool:
 
 
 @pytest.mark.parametrize("journaled", [True, False], ids=["small", "from another file system"])
-async def test_nodes_that_share_a_directory_store_one_object_at_once(
+async def test_nodes_that_share_a_directory_can_store_one_object_concurrently(
     folder, spool, tmp_path, monkeypatch, journaled
 ):
     rename, both_have_written = os.rename, threading.Barrier(2, timeout=120)
@@ -101,7 +101,7 @@ def _path(folder: Path, checksum: bytes) -> Path:
     return folder / checksum.hex()[:2] / checksum.hex()
 
 
-async def test_what_is_put_is_found_by_its_checksum(storage: LocalStorage, spool: Spool) -> None:
+async def test_an_object_is_read_by_its_checksum(storage: LocalStorage, spool: Spool) -> None:
     for body in (b"", b"small", os.urandom(3 * MIB + 7)):
         checksum = await _put(storage, spool, body)
         assert await _read(storage, checksum) == body
@@ -109,14 +109,14 @@ async def test_what_is_put_is_found_by_its_checksum(storage: LocalStorage, spool
         await storage.open(hashlib.sha256(b"never put").digest())
 
 
-async def test_parts_of_an_object_are_read(storage: LocalStorage, spool: Spool) -> None:
+async def test_byte_ranges_of_an_object_are_readable(storage: LocalStorage, spool: Spool) -> None:
     body = os.urandom(2 * MIB + 5)
     blob = await storage.open(await _put(storage, spool, body))
     for start, end in ((0, 1), (10, 20), (MIB - 1, MIB + 1), (2 * MIB, len(body)), (5, 5)):
         assert b"".join([piece async for piece in blob.chunks(start, end)]) == body[start:end]
 
 
-async def test_an_object_is_synced_before_it_has_its_name_and_the_folders_after(
+async def test_a_file_is_synced_before_its_rename_and_directories_after(
     storage: LocalStorage, spool: Spool, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     steps: list[str] = []
@@ -147,7 +147,9 @@ async def test_an_object_is_synced_before_it_has_its_name_and_the_folders_after(
     assert len(_objects(folder)) == 2
 
 
-async def test_an_object_is_kept_once(storage: LocalStorage, spool: Spool, folder: Path) -> None:
+async def test_a_duplicate_object_is_stored_once(
+    storage: LocalStorage, spool: Spool, folder: Path
+) -> None:
     checksum = await _put(storage, spool, b"body")
     first = _path(folder, checksum).stat().st_ino
     await _put(storage, spool, b"body")
@@ -156,7 +158,7 @@ async def test_an_object_is_kept_once(storage: LocalStorage, spool: Spool, folde
     assert os.listdir(folder.parent / "spool") == []
 
 
-async def test_the_same_object_put_many_times_at_once_is_whole(
+async def test_concurrent_puts_store_one_intact_object(
     storage: LocalStorage, spool: Spool, folder: Path
 ) -> None:
     body = os.urandom(300_000)
@@ -183,7 +185,7 @@ async def test_a_damaged_object_is_refused_counted_and_replaced(
     assert storage.damaged == 0
 
 
-async def test_an_object_that_ends_early_while_it_is_read_is_told(
+async def test_an_object_truncated_during_a_read_raises_unavailable(
     storage: LocalStorage, spool: Spool, folder: Path
 ) -> None:
     checksum = await _put(storage, spool, bytes(3 * MIB))
@@ -199,7 +201,7 @@ def _age(path: Path, seconds: float) -> None:
     os.utime(path, (old, old))
 
 
-async def test_a_sweep_takes_old_objects_that_nothing_points_to_and_no_others(
+async def test_a_sweep_deletes_only_old_unreferenced_objects(
     storage: LocalStorage, spool: Spool, folder: Path
 ) -> None:
     kept = await _put(storage, spool, b"kept")
@@ -214,7 +216,7 @@ async def test_a_sweep_takes_old_objects_that_nothing_points_to_and_no_others(
         await storage.open(old)
 
 
-async def test_a_sweep_leaves_what_is_not_an_object(storage: LocalStorage, folder: Path) -> None:
+async def test_a_sweep_ignores_foreign_files(storage: LocalStorage, folder: Path) -> None:
     strangers = [folder / "ab" / "lost", folder / "ab" / ("z" * 64), folder / "ab" / ".nfs0001"]
     for stranger in strangers:
         stranger.parent.mkdir(exist_ok=True)
@@ -224,7 +226,7 @@ async def test_a_sweep_leaves_what_is_not_an_object(storage: LocalStorage, folde
     assert all(stranger.exists() for stranger in strangers)
 
 
-async def test_putting_an_old_object_again_makes_it_young(
+async def test_putting_an_object_again_restarts_its_grace_period(
     storage: LocalStorage, spool: Spool, folder: Path
 ) -> None:
     """It is not referenced yet, and no sweep may take it before it is."""
@@ -235,7 +237,7 @@ async def test_putting_an_old_object_again_makes_it_young(
     assert await _read(storage, checksum) == b"body"
 
 
-async def test_an_object_is_not_there_before_its_folder_is_synced(
+async def test_an_object_cannot_be_renewed_before_its_directory_is_synced(
     storage: LocalStorage, spool: Spool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Who puts it a second time, or is asked for it by a peer, would promise too much."""
@@ -257,7 +259,7 @@ async def test_an_object_is_not_there_before_its_folder_is_synced(
     assert await storage.renew(checksum, 4)
 
 
-async def test_sweeps_and_puts_at_the_same_time_never_lose_what_was_just_put(
+async def test_a_concurrent_sweep_never_deletes_a_new_object(
     storage: LocalStorage, spool: Spool, folder: Path
 ) -> None:
     checksum = hashlib.sha256(b"body").digest()
@@ -271,7 +273,7 @@ async def test_sweeps_and_puts_at_the_same_time_never_lose_what_was_just_put(
 
 
 @pytest.mark.parametrize("kind", [errno.ENOSPC, errno.EDQUOT])
-async def test_no_room_is_told_as_such_and_leaves_no_object(
+async def test_a_full_disk_raises_storage_full_and_leaves_no_object(
     storage: LocalStorage,
     spool: Spool,
     folder: Path,
@@ -290,7 +292,7 @@ async def test_no_room_is_told_as_such_and_leaves_no_object(
     await _put(storage, spool, b"body")
 
 
-async def test_objects_may_lie_on_another_file_system(
+async def test_storage_can_be_on_another_file_system_than_the_spool(
     storage: LocalStorage, spool: Spool, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     real = os.rename
@@ -310,7 +312,7 @@ async def test_objects_may_lie_on_another_file_system(
 # bodies on their way in
 
 
-async def test_a_body_is_hashed_and_counted_on_its_way(spool: Spool) -> None:
+async def test_the_spool_computes_the_size_and_checksum_of_a_body(spool: Spool) -> None:
     pieces = [os.urandom(FLUSH_AT // 3) for _ in range(7)]
     async with spool.take(_chunks(*pieces), 10 * MIB) as spooled:
         body = b"".join(pieces)
@@ -320,7 +322,7 @@ async def test_a_body_is_hashed_and_counted_on_its_way(spool: Spool) -> None:
     assert not spooled.path.exists()
 
 
-async def test_a_body_above_the_limit_is_cut_off(spool: Spool, tmp_path: Path) -> None:
+async def test_the_spool_rejects_an_oversized_body(spool: Spool, tmp_path: Path) -> None:
     for pieces in ((b"x" * 11,), (b"x" * 5, b"x" * 6)):
         with pytest.raises(TooLarge):
             async with spool.take(_chunks(*pieces), 10):
@@ -330,7 +332,7 @@ async def test_a_body_above_the_limit_is_cut_off(spool: Spool, tmp_path: Path) -
     assert os.listdir(tmp_path / "spool") == []
 
 
-async def test_a_body_whose_sender_fails_is_gone(spool: Spool, tmp_path: Path) -> None:
+async def test_a_failed_upload_deletes_its_spool_file(spool: Spool, tmp_path: Path) -> None:
     async def failing() -> AsyncIterator[bytes]:
         yield b"x" * 100
         raise ConnectionResetError("gone")
@@ -341,7 +343,7 @@ async def test_a_body_whose_sender_fails_is_gone(spool: Spool, tmp_path: Path) -
     assert os.listdir(tmp_path / "spool") == []
 
 
-async def test_a_cancelled_body_is_gone_and_nothing_is_written_after(
+async def test_a_canceled_upload_finishes_its_writes_and_deletes_its_spool_file(
     spool: Spool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The number of a closed file may be another upload's: no thread may still write to it."""
@@ -370,7 +372,7 @@ async def test_a_cancelled_body_is_gone_and_nothing_is_written_after(
     assert os.listdir(tmp_path / "spool") == []
 
 
-async def test_what_an_earlier_run_left_is_deleted(tmp_path: Path) -> None:
+async def test_startup_deletes_leftover_spool_files(tmp_path: Path) -> None:
     left = tmp_path / "spool" / "left"
     left.parent.mkdir()
     left.write_bytes(b"x")

@@ -35,7 +35,7 @@ def ignore(report: MigrationReport) -> None:
     pass
 
 
-async def test_everything_goes_to_a_bucket_and_comes_back(
+async def test_all_objects_migrate_to_a_bucket_and_back(
     s3_server: str, local: LocalStorage, tmp_path: Path
 ) -> None:
     spool = Spool(tmp_path / "spool")
@@ -54,7 +54,7 @@ async def test_everything_goes_to_a_bucket_and_comes_back(
     await bucket.close()
 
 
-async def test_what_failed_is_named_and_brought_by_the_next_run(
+async def test_failed_objects_are_reported_and_copied_by_the_next_run(
     s3_server: str, local: LocalStorage, tmp_path: Path
 ) -> None:
     spool = Spool(tmp_path / "spool")

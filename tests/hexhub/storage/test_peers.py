@@ -1,4 +1,4 @@
-"""Objects on several nodes: a quorum first, fetched by whoever lacks one, repaired, swept late."""
+"""Replicated objects: write quorums, fetches from peers, repair and garbage collection."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ async def test_a_put_returns_once_a_quorum_holds_the_object(tmp_path: Path) -> N
         assert not any(list((node.folder / "spool").iterdir()) for node in nodes)
 
 
-async def test_a_put_goes_on_while_a_minority_is_away(tmp_path: Path) -> None:
+async def test_a_put_succeeds_while_a_minority_is_unavailable(tmp_path: Path) -> None:
     async with several(tmp_path, 3) as nodes:
         nodes[2].stop_answering()
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
@@ -47,7 +47,7 @@ async def test_without_a_quorum_a_put_is_refused(tmp_path: Path) -> None:
             await nodes[0].storage.put(nodes[0].spooled(CONTENT))
 
 
-async def test_a_member_that_joins_does_not_count_yet(tmp_path: Path) -> None:
+async def test_a_joining_member_does_not_count_toward_the_quorum(tmp_path: Path) -> None:
     async with several(tmp_path, 3) as nodes:
         nodes[1].role = nodes[2].role = "joining"
         for node in nodes[1:]:
@@ -55,7 +55,7 @@ async def test_a_member_that_joins_does_not_count_yet(tmp_path: Path) -> None:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
 
 
-async def test_a_member_that_stalls_counts_as_away(
+async def test_a_stalled_member_does_not_count_toward_the_quorum(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(peers, "FRAME_TIMEOUT_S", 0.2)
@@ -66,7 +66,7 @@ async def test_a_member_that_stalls_counts_as_away(
             await nodes[0].storage.put(nodes[0].spooled(CONTENT))
 
 
-async def test_a_full_disk_on_the_others_is_told(
+async def test_full_peer_disks_raise_storage_full(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with several(tmp_path, 3) as nodes:
@@ -80,7 +80,7 @@ async def test_a_full_disk_on_the_others_is_told(
             await nodes[0].storage.put(nodes[0].spooled(CONTENT))
 
 
-async def test_what_is_there_already_is_not_sent_again_and_is_young_again(tmp_path: Path) -> None:
+async def test_an_object_that_a_peer_has_is_renewed_without_a_transfer(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         old = time.time() - 1000
@@ -92,7 +92,7 @@ async def test_what_is_there_already_is_not_sent_again_and_is_young_again(tmp_pa
         assert after.st_mtime > before.st_mtime
 
 
-async def test_an_early_read_fetches_the_object_once(tmp_path: Path) -> None:
+async def test_concurrent_reads_fetch_a_missing_object_from_a_peer(tmp_path: Path) -> None:
     async with several(tmp_path, 3) as nodes:
         await nodes[0].storage.keep(nodes[0].spooled(CONTENT))
         assert not nodes[1].holds(NAME)
@@ -101,13 +101,13 @@ async def test_an_early_read_fetches_the_object_once(tmp_path: Path) -> None:
         assert nodes[1].holds(NAME)
 
 
-async def test_what_nobody_has_is_not_found(tmp_path: Path) -> None:
+async def test_an_object_that_no_peer_has_is_not_found(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as nodes:
         with pytest.raises(NotFound):
             await nodes[0].storage.open(NAME)
 
 
-async def test_an_early_read_gives_up_with_a_typed_error(tmp_path: Path) -> None:
+async def test_a_timed_out_peer_fetch_raises_unavailable(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as nodes:
         nodes[0].clock.timings.object_fetch_wait_s = 0.1
         nodes[1].streams.serve(peers.SERVICE, lambda *_: asyncio.sleep(30))
@@ -136,7 +136,7 @@ async def test_a_damaged_copy_is_never_passed_on(tmp_path: Path) -> None:
         assert nodes[1].storage.damaged == 1
 
 
-async def test_a_peer_that_sends_another_object_is_not_believed(tmp_path: Path) -> None:
+async def test_a_peer_object_with_a_wrong_checksum_is_rejected(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         nodes[0].path(NAME).write_bytes(b"x" + CONTENT[1:])  # verified before: it is sent
@@ -146,7 +146,7 @@ async def test_a_peer_that_sends_another_object_is_not_believed(tmp_path: Path) 
         assert not nodes[1].holds(NAME)
 
 
-async def test_a_storage_that_is_closed_answers_no_peer_any_more(tmp_path: Path) -> None:
+async def test_a_closed_storage_stops_serving_peers(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         async with nodes[0].streams.open("n2", peers.SERVICE) as (reader, _):
@@ -158,7 +158,7 @@ async def test_a_storage_that_is_closed_answers_no_peer_any_more(tmp_path: Path)
             await nodes[0].storage.open(NAME)
 
 
-async def test_a_sweep_waits_for_a_member_that_is_away_or_behind(tmp_path: Path) -> None:
+async def test_a_sweep_waits_for_a_member_that_is_unavailable_or_behind(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         nodes[0].applied = nodes[1].applied = 7
@@ -175,7 +175,7 @@ async def test_a_sweep_waits_for_a_member_that_is_away_or_behind(tmp_path: Path)
 
 
 @pytest.mark.parametrize("frame", [b"", b"\xc1", b"\x01", b"\x93\xa3Get\x01\x02"])
-async def test_a_peer_that_makes_no_sense_is_hung_up_on(tmp_path: Path, frame: bytes) -> None:
+async def test_a_malformed_peer_message_closes_the_stream(tmp_path: Path, frame: bytes) -> None:
     async with (
         several(tmp_path, 2) as nodes,
         nodes[0].streams.open("n2", peers.SERVICE) as (reader, writer),

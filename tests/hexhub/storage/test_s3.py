@@ -1,4 +1,4 @@
-"""The bucket when its server is slow, wrong, away or refuses; and the copies before it."""
+"""S3 and hybrid storage with a slow, faulty or unavailable server."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ LARGE = os.urandom(PART + 1000)
 
 
 @pytest.mark.parametrize("status", [500, 503, 429, 0])
-async def test_a_request_that_failed_once_is_made_again(
+async def test_a_transient_s3_error_is_retried(
     proxied: tuple[S3Storage, Faults], spool: Spool, status: int
 ) -> None:
     storage, faults = proxied
@@ -66,7 +66,7 @@ async def test_a_request_that_failed_once_is_made_again(
     assert await read(storage, checksum) == BODY
 
 
-async def test_an_answer_that_ends_early_is_taken_up_where_it_broke(
+async def test_a_truncated_download_resumes_at_its_offset(
     proxied: tuple[S3Storage, Faults], spool: Spool
 ) -> None:
     storage, faults = proxied
@@ -79,7 +79,7 @@ async def test_an_answer_that_ends_early_is_taken_up_where_it_broke(
         await read(storage, checksum)
 
 
-async def test_wrong_bytes_never_come_to_their_end(
+async def test_a_corrupt_download_fails_before_its_last_byte(
     proxied: tuple[S3Storage, Faults], spool: Spool
 ) -> None:
     storage, faults = proxied
@@ -102,7 +102,7 @@ async def test_wrong_bytes_never_come_to_their_end(
     assert await read(storage, checksum) == BODY
 
 
-async def test_an_upload_in_parts_that_fails_leaves_neither_object_nor_parts(
+async def test_a_failed_multipart_upload_is_aborted(
     proxied: tuple[S3Storage, Faults], spool: Spool, s3_server: str
 ) -> None:
     storage, faults = proxied
@@ -127,7 +127,7 @@ async def test_an_upload_in_parts_that_fails_leaves_neither_object_nor_parts(
     ("change", "said"),
     [({"name": "no-such-bucket"}, "no such bucket"), ({"prefix": "ok"}, None)],
 )
-async def test_the_check_at_start_says_what_is_wrong(
+async def test_the_startup_check_reports_a_misconfigured_bucket(
     s3_server: str, change: dict[str, str], said: str | None
 ) -> None:
     bucket = replace(await buckets.make_bucket(s3_server), **change)  # type: ignore[arg-type]
@@ -142,7 +142,7 @@ async def test_the_check_at_start_says_what_is_wrong(
     await storage.close()
 
 
-async def test_a_server_that_is_away_is_told_from_one_that_refuses(
+async def test_the_check_distinguishes_an_outage_from_denied_access(
     proxied: tuple[S3Storage, Faults],
 ) -> None:
     storage, faults = proxied
@@ -165,7 +165,7 @@ async def test_a_bucket_that_may_not_be_listed_is_refused_at_start(
         await storage.check()
 
 
-async def test_an_upload_in_parts_whose_last_answer_was_lost_is_there(
+async def test_a_multipart_upload_survives_a_lost_completion_response(
     proxied: tuple[S3Storage, Faults], spool: Spool
 ) -> None:
     storage, faults = proxied
@@ -221,7 +221,7 @@ async def test_an_erased_object_leaves_no_version(
     assert await versions(storage) == 0
 
 
-async def test_versions_that_may_not_be_deleted_are_said(
+async def test_erase_reports_a_missing_permission_to_delete_versions(
     versioned: tuple[S3Storage, Faults], spool: Spool
 ) -> None:
     storage, faults = versioned
@@ -235,7 +235,7 @@ async def test_versions_that_may_not_be_deleted_are_said(
     assert await storage.writable()
 
 
-async def test_the_check_leaves_nothing_in_a_bucket_that_keeps_versions(
+async def test_the_check_leaves_no_version_in_a_versioned_bucket(
     versioned: tuple[S3Storage, Faults],
 ) -> None:
     storage, faults = versioned
@@ -262,7 +262,7 @@ async def hybrid(
     await local.close()
 
 
-async def test_what_is_here_is_read_while_the_bucket_is_away(
+async def test_cached_objects_are_readable_during_a_bucket_outage(
     hybrid: tuple[HybridStorage, Faults], spool: Spool
 ) -> None:
     storage, faults = hybrid
@@ -275,7 +275,7 @@ async def test_what_is_here_is_read_while_the_bucket_is_away(
         await storage.open(hashlib.sha256(b"cold").digest())
 
 
-async def test_the_longest_unused_copies_go_first_and_come_back(
+async def test_least_recently_used_objects_are_evicted_and_refetched(
     hybrid: tuple[HybridStorage, Faults], spool: Spool
 ) -> None:
     storage, _ = hybrid
@@ -332,7 +332,7 @@ async def test_a_failed_cache_disk_does_not_fail_reads_or_uploads(hybrid, spool,
     assert storage.cached_bytes == size
 
 
-async def test_copies_of_an_earlier_run_are_taken_up(
+async def test_the_cache_is_reloaded_after_a_restart(
     hybrid: tuple[HybridStorage, Faults], spool: Spool, tmp_path: Path
 ) -> None:
     storage, faults = hybrid
@@ -365,7 +365,7 @@ def settings(address: str, bucket: str, kind: str = "s3") -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("kind", ["s3", "hybrid"])
-async def test_a_hub_on_a_bucket_publishes_nothing_by_half(
+async def test_a_bucket_failure_leaves_no_partial_release(
     s3_server: str, tmp_path: Path, kind: str
 ) -> None:
     bucket = await buckets.make_bucket(s3_server)

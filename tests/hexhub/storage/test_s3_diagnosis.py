@@ -116,7 +116,9 @@ async def test_correct_settings_have_no_diagnosis(connect, server):
         ("http", {"HEXHUB_S3_ENCRYPTION": "aws:kms"}, "encryption", "HEXHUB_S3_ENCRYPTION"),
     ],
 )
-async def test_a_mistake_that_allows_startup(connect, server, changes, cause, setting):
+async def test_a_nonfatal_s3_mistake_names_its_cause_and_setting(
+    connect, server, changes, cause, setting
+):
     async with connect(server, changes) as storage:
         await assert_reported(storage, Unavailable, cause, setting)
 
@@ -130,7 +132,9 @@ async def test_a_mistake_that_allows_startup(connect, server, changes, cause, se
         ("http", {"AWS_SECRET_ACCESS_KEY": "typo"}, "is wrong", "AWS_SECRET_ACCESS_KEY"),
     ],
 )
-async def test_a_mistake_that_prevents_startup(connect, server, changes, cause, setting):
+async def test_a_fatal_s3_mistake_names_its_cause_and_setting(
+    connect, server, changes, cause, setting
+):
     async with connect(server, changes) as storage:
         await assert_reported(storage, CannotStart, cause, setting)
 
@@ -144,14 +148,14 @@ async def test_a_wrong_region_is_detected_and_disables_redirects(connect):
             assert (await storage.redirect(bytes(32)) is None) == wrong
 
 
-async def test_a_wrong_port(connect, servers):
+async def test_a_wrong_port_is_diagnosed(connect, servers):
     async with connect("http", {"AWS_S3_PORT": str(free_port())}) as storage:
         await assert_reported(storage, Unavailable, "refused", "AWS_S3_PORT")
     async with connect("http", {"AWS_S3_PORT": str(servers["http"].console_port)}) as storage:
         await assert_reported(storage, Unavailable, "S3 API", "AWS_S3_PORT")
 
 
-async def test_a_wrong_session_token(connect, servers):
+async def test_a_wrong_session_token_is_diagnosed(connect, servers):
     credentials = servers["http"].credentials_allowing("s3:*") | {"AWS_SESSION_TOKEN": "typo"}
     async with connect("http", credentials) as storage:
         await assert_reported(storage, Unavailable, "session token", "AWS_SESSION_TOKEN")
@@ -161,13 +165,13 @@ async def test_a_wrong_session_token(connect, servers):
     ("lacking", "step"),
     [(WRITE, "cannot write to"), (READ, "cannot read"), (DELETE, "cannot delete"), (LIST, "lack")],
 )
-async def test_a_missing_permission(connect, servers, lacking, step):
+async def test_a_missing_permission_is_diagnosed(connect, servers, lacking, step):
     credentials = servers["http"].credentials_allowing(*{READ, WRITE, DELETE, LIST} - {lacking})
     async with connect("http", credentials) as storage:
         await assert_reported(storage, CannotStart, step, lacking)
 
 
-async def test_a_wrong_clock_and_its_correction(connect, monkeypatch):
+async def test_clock_skew_is_diagnosed_until_it_is_corrected(connect, monkeypatch):
     now = botocore.auth.get_current_datetime
     async with connect("http", {}) as storage:
         monkeypatch.setattr(
@@ -202,7 +206,7 @@ async def test_a_probe_that_times_out_between_retries_reports_the_attempt(connec
         assert storage.diagnosis.fix == "set AWS_S3_SCHEME=http"
 
 
-async def test_a_server_that_never_responds(connect):
+async def test_an_unresponsive_server_is_diagnosed_as_a_timeout(connect):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         async with connect("http", {"AWS_S3_PORT": str(silent.getsockname()[1])}) as storage:
             storage.clock.timings.s3_probe_s = 0.1

@@ -53,7 +53,7 @@ def test_every_variable_of_the_bucket_is_used(tmp_path: Path) -> None:
     assert bucket_of(tmp_path, AWS_S3_HOST="::1").endpoint == "https://[::1]"
 
 
-def test_a_session_token_goes_with_the_keys_it_came_with(tmp_path: Path) -> None:
+def test_a_session_token_is_used_only_with_its_own_access_keys(tmp_path: Path) -> None:
     assert bucket_of(tmp_path, AWS_SESSION_TOKEN="token").session_token == "token"
     own = {"HEXHUB_AWS_ACCESS_KEY_ID": "AKIAHUB", "HEXHUB_AWS_SECRET_ACCESS_KEY": "hub"}
     assert bucket_of(tmp_path, AWS_SESSION_TOKEN="token", **own).session_token is None
@@ -88,7 +88,7 @@ async def test_temporary_credentials_are_sent_whole(s3_server: str) -> None:
         ),
     ],
 )
-async def test_objects_are_where_host_style_and_prefix_say(
+async def test_object_urls_follow_the_host_style_and_prefix_settings(
     tmp_path: Path, environ: dict[str, str], address: str
 ) -> None:
     storage = await S3Storage.connect(bucket_of(tmp_path, **environ))
@@ -111,7 +111,7 @@ async def test_objects_are_where_host_style_and_prefix_say(
 @pytest.mark.parametrize(
     ("encryption", "size"), [("AES256", 1000), ("aws:kms", 1000), ("aws:kms", PART + 1000)]
 )
-async def test_small_and_large_objects_are_encrypted_as_asked(
+async def test_small_and_large_objects_use_the_configured_encryption(
     s3_server: str, tmp_path: Path, size: int, encryption: str
 ) -> None:
     bucket = await buckets.make_bucket(s3_server)

@@ -1,4 +1,4 @@
-"""Many publish and fetch while the bucket throttles, fails, breaks off and is slow: nothing by half."""
+"""Concurrent publishes stay atomic while S3 throttles, fails and truncates responses."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ async def whole(hub: TestHub, number: int) -> bool:
         pytest.param("hybrid", 150, marks=pytest.mark.long),
     ],
 )
-async def test_a_publish_is_there_whole_or_not_at_all(
+async def test_publishes_are_atomic_under_random_s3_failures(
     s3_server: str, tmp_path: Path, kind: str, count: int
 ) -> None:
     bucket = await buckets.make_bucket(s3_server)

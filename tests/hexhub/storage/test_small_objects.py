@@ -1,4 +1,4 @@
-"""Small objects between nodes: sent with their offer, over streams that are used again."""
+"""Small objects are sent inline between nodes, over reused streams."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def small(node: One, number: int) -> Spooled:
     return Spooled(path, len(content), hashlib.sha256(content).digest(), content)
 
 
-async def test_one_stream_carries_one_object_after_the_other(
+async def test_consecutive_small_objects_reuse_one_stream(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with several(tmp_path, 2) as nodes:
@@ -62,7 +62,7 @@ async def test_a_stream_that_has_ended_meanwhile_is_replaced(
         assert opened.count == 2
 
 
-async def test_who_is_no_member_any_more_is_not_heard_on_an_old_stream(
+async def test_a_removed_member_cannot_use_an_existing_stream(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with (
@@ -78,7 +78,7 @@ async def test_who_is_no_member_any_more_is_not_heard_on_an_old_stream(
         assert await reader.read() is None
 
 
-async def test_a_member_that_does_not_know_of_small_objects_asks_and_gets_it(
+async def test_an_older_member_receives_small_objects_through_a_separate_request(
     tmp_path: Path,
 ) -> None:
     got: list[bytes] = []
@@ -99,7 +99,7 @@ async def test_a_member_that_does_not_know_of_small_objects_asks_and_gets_it(
         assert got == [small(nodes[0], number).data for number in range(2)]
 
 
-async def test_a_full_disk_elsewhere_is_told_and_the_stream_goes_on(
+async def test_a_full_peer_disk_is_reported_and_the_stream_is_reused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with several(tmp_path, 2) as nodes:
@@ -117,7 +117,7 @@ async def test_a_full_disk_elsewhere_is_told_and_the_stream_goes_on(
         assert opened.count == 1
 
 
-async def test_what_is_another_object_than_was_said_is_not_kept(tmp_path: Path) -> None:
+async def test_an_object_with_a_wrong_checksum_is_not_stored(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as nodes:
         async with nodes[0].streams.open("n2", peers.SERVICE) as (reader, writer):
             wrong = peers.Put(bytes(32), 4, data=b"oops")
@@ -126,7 +126,7 @@ async def test_what_is_another_object_than_was_said_is_not_kept(tmp_path: Path) 
         assert not list((nodes[1].folder / "storage").glob("??/*"))
 
 
-async def test_only_a_few_idle_streams_are_kept(
+async def test_the_number_of_idle_streams_is_limited(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(stream_pool, "IDLE_MAX", 1)

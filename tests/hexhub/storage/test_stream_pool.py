@@ -1,4 +1,4 @@
-"""What follows a failure on an idle stream."""
+"""Retries after a failure on an idle stream."""
 
 from contextlib import nullcontext
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""Advisories fetched from a configured address."""
+"""Importing advisories from a feed URL."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def feed(hub: TestHub, address: Address) -> AdvisoryFeed:
     return AdvisoryFeed(hub.hub.node, address.url, hub.hub.now)
 
 
-async def test_an_export_is_fetched_and_kept(hub: TestHub, address: Address) -> None:
+async def test_the_feed_imports_each_advisory_once(hub: TestHub, address: Address) -> None:
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w") as archive:
         for n in range(45):
@@ -70,9 +70,7 @@ async def test_an_export_is_fetched_and_kept(hub: TestHub, address: Address) -> 
 
 
 @pytest.mark.parametrize("body", [b"", b"<html>", b"PK\x03\x04", b"[" * 100_000])
-async def test_what_is_no_export_changes_nothing(
-    hub: TestHub, address: Address, body: bytes
-) -> None:
+async def test_an_invalid_feed_imports_nothing(hub: TestHub, address: Address, body: bytes) -> None:
     address.body = body
     with suppress(Malformed):
         assert await feed(hub, address).fetch() == 0
@@ -80,14 +78,14 @@ async def test_what_is_no_export_changes_nothing(
         assert advisories.list_all(view) == []
 
 
-async def test_the_address_may_have_moved(hub: TestHub, address: Address) -> None:
+async def test_the_feed_follows_a_redirect(hub: TestHub, address: Address) -> None:
     address.body = json.dumps(advisory()).encode()
     address.url = address.url.replace("/all.zip", "/moved")
     assert await feed(hub, address).fetch() == 1
     assert address.asked == ["/moved", "/all.zip"]
 
 
-async def test_a_proxy_of_the_environment_is_used(
+async def test_the_feed_uses_the_proxy_from_the_environment(
     hub: TestHub, address: Address, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("http_proxy", address.url.removesuffix("/all.zip"))
@@ -98,7 +96,7 @@ async def test_a_proxy_of_the_environment_is_used(
     assert address.asked == ["http://osv.invalid/all.zip"]
 
 
-async def test_a_private_authority_is_believed(
+async def test_the_feed_trusts_a_configured_private_ca(
     hub: TestHub, address: Address, tmp_path: Path
 ) -> None:
     certificate, key = certificates.write(tmp_path, "localhost")
@@ -117,13 +115,13 @@ async def test_a_private_authority_is_believed(
     await server.close()
 
 
-async def test_an_index_is_no_export(hub: TestHub, address: Address) -> None:
+async def test_an_osv_index_is_rejected_with_the_export_url(hub: TestHub, address: Address) -> None:
     address.body = json.dumps([{"id": "EEF-1", "modified": "2026-01-01T00:00:00Z"}]).encode()
     with pytest.raises(Malformed, match=r"Hex/all\.zip"):
         await feed(hub, address).fetch()
 
 
-async def test_an_address_that_fails_is_an_error(hub: TestHub, address: Address) -> None:
+async def test_a_feed_server_error_is_raised(hub: TestHub, address: Address) -> None:
     address.status = 500
     with pytest.raises(aiohttp.ClientError):
         await feed(hub, address).fetch()

@@ -56,7 +56,7 @@ async def test_a_record_that_was_changed_or_taken_out_is_found(hub: TestHub, mar
         audit.verify(iter([*lines[:-2], lines[-1]]))
 
 
-async def test_sealers_at_work_at_the_same_time_make_one_chain(hub: TestHub, mara: Person) -> None:
+async def test_concurrent_sealers_produce_one_valid_chain(hub: TestHub, mara: Person) -> None:
     async def change(number: int) -> None:
         await mara.post("/api/keys", {"name": f"key-{number}"})
 

@@ -80,7 +80,9 @@ async def test_an_outage_retains_the_buffer_and_reports_its_overflow(hub, monkey
     ("local_days", "other_days", "rows_max", "remaining", "dropped"),
     [(90, 90, 2000, 605, 0), (0, 90, 2000, 605, 0), (90, 0, 5, 5, 600), (0, 0, 2000, 0, 0)],
 )
-async def test_cleanup(hub, monkeypatch, local_days, other_days, rows_max, remaining, dropped):
+async def test_cleanup_enforces_the_retention_period_and_row_limit(
+    hub, monkeypatch, local_days, other_days, rows_max, remaining, dropped
+):
     monkeypatch.setattr(download_history, "ROWS_MAX", rows_max)
     hub.clock.stop()
     store = hub.hub.store

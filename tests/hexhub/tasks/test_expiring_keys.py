@@ -1,4 +1,4 @@
-"""Who has a key that expires is told a week before, once; so are webhooks."""
+"""Email and webhook reminders a week before a key expires."""
 
 from __future__ import annotations
 
@@ -41,7 +41,9 @@ async def end(hub: TestHub) -> datetime:
     return end
 
 
-async def test_it_is_told_once_a_week_before(hub: TestHub, end: datetime) -> None:
+async def test_one_reminder_is_sent_a_week_before_a_key_expires(
+    hub: TestHub, end: datetime
+) -> None:
     store = hub.hub.store
     assert await expiring_keys.send_reminders(store, end - timedelta(days=8)) == 0
     assert await expiring_keys.send_reminders(store, end - timedelta(days=6)) == 2
@@ -49,19 +51,19 @@ async def test_it_is_told_once_a_week_before(hub: TestHub, end: datetime) -> Non
     assert mails(hub) == [("mara@example.org", f"{end:%Y-%m-%d}")] * 2
 
 
-async def test_a_hub_that_was_off_tells_late_but_not_too_late(hub: TestHub, end: datetime) -> None:
+async def test_no_reminder_is_sent_for_an_expired_key(hub: TestHub, end: datetime) -> None:
     assert await expiring_keys.send_reminders(hub.hub.store, end + timedelta(minutes=1)) == 0
     assert mails(hub) == []
 
 
-async def test_a_key_made_later_is_told_too(hub: TestHub, end: datetime) -> None:
+async def test_a_key_created_after_a_run_gets_a_reminder(hub: TestHub, end: datetime) -> None:
     store = hub.hub.store
     assert await expiring_keys.send_reminders(store, end - timedelta(days=6)) == 2
     await hub.key("mara", "api", revoke_at=end + timedelta(days=1))
     assert await expiring_keys.send_reminders(store, end - timedelta(days=5.5)) == 1
 
 
-async def test_hooks_hear_of_it_as_documented(hub: TestHub, end: datetime) -> None:
+async def test_the_key_expiry_event_matches_its_documentation(hub: TestHub, end: datetime) -> None:
     now = end - timedelta(days=6)
     await expiring_keys.send_reminders(hub.hub.store, now)
     with hub.hub.store.view() as view:

@@ -1,4 +1,4 @@
-"""The operators hear of what nobody administers who can sign in: by mail, page and doctor."""
+"""Email, the admin page and `doctor` report a hub or organization without an administrator."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ async def look(hub: TestHub) -> list[tuple[str, str]]:
     return [(row.to, row.values["name"]) for row in rows]
 
 
-async def test_an_organization_that_lost_its_last_administrator_is_told_once(hub: TestHub) -> None:
+async def test_an_organization_without_an_administrator_is_reported_once(hub: TestHub) -> None:
     await hub.user("boss", admin=True, password=PASSWORD)
     mara, _ = await hub.user("mara"), await hub.user("lena")
     await hub.organization("acme", mara, lena="write")
@@ -51,7 +51,7 @@ async def test_an_organization_that_lost_its_last_administrator_is_told_once(hub
     assert await look(hub) == told * 2
 
 
-async def test_a_hub_without_an_administrator_tells_who_runs_it(hub: TestHub) -> None:
+async def test_a_hub_without_an_administrator_emails_the_operator(hub: TestHub) -> None:
     assert await look(hub) == []  # nobody is there yet
     await hub.user("boss", admin=True)
     await leaves(hub, "boss")
@@ -71,7 +71,7 @@ class Node:
         return self.found
 
 
-def test_the_doctor_says_what_to_do() -> None:
+def test_doctor_suggests_commands_to_restore_an_administrator() -> None:
     assert not list(check_administrators(Node([])))
     rows = [{"name": "this hub", "hub": True}, {"name": "acme", "hub": False}]
     hub, acme = check_administrators(Node(rows))

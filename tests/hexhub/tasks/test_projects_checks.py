@@ -1,4 +1,4 @@
-"""News about locked releases: one mail a person and day, however often it is imported."""
+"""Project rechecks send each user at most one digest a day."""
 
 from __future__ import annotations
 
@@ -55,7 +55,9 @@ def mails(hub: TestHub) -> list[Mail]:
         return [mail for mail in view.scan(Mail) if mail.template == "project_affected"]
 
 
-async def test_an_advisory_is_one_mail_and_once(hub: TestHub, checks: ProjectChecks) -> None:
+async def test_an_advisory_sends_one_email_despite_repeated_imports(
+    hub: TestHub, checks: ProjectChecks
+) -> None:
     await learn(hub)
     await checks.check_changed()
     (mail,) = mails(hub)
@@ -70,7 +72,7 @@ async def test_an_advisory_is_one_mail_and_once(hub: TestHub, checks: ProjectChe
     assert len(mails(hub)) == 1
 
 
-async def test_what_comes_later_waits_for_the_next_day(
+async def test_later_findings_wait_for_the_next_daily_digest(
     hub: TestHub, mara: Person, checks: ProjectChecks
 ) -> None:
     await learn(hub)
@@ -116,7 +118,7 @@ async def test_a_delayed_digest_omits_organizations_that_the_user_left(
     assert [mail.requires for mail in mails(hub) if mail.username == "olaf"][1] == ("acme", "beta")
 
 
-async def test_who_sent_a_bad_lock_knows_already(
+async def test_findings_reported_at_upload_are_omitted_from_the_digest(
     hub: TestHub, mara: Person, checks: ProjectChecks
 ) -> None:
     await learn(hub)
@@ -147,7 +149,7 @@ async def test_an_upload_without_access_does_not_repeat_an_alert(hub, mara):
     assert new == [1, 0, 0]
 
 
-async def test_a_rule_of_the_organization_counts(
+async def test_an_organization_rule_triggers_a_project_alert(
     hub: TestHub, mara: Person, checks: ProjectChecks
 ) -> None:
     core = tarball("core", "1.0.0", {"src/a.erl": b"-module(a).\n"})
@@ -159,7 +161,7 @@ async def test_a_rule_of_the_organization_counts(
     assert "acme/core 1.0.0" in mails(hub)[0].values["line00"]
 
 
-async def test_branches_are_forgotten_but_never_the_main_one(
+async def test_stale_branches_are_deleted_except_the_main_branch(
     hub: TestHub, mara: Person, checks: ProjectChecks
 ) -> None:
     await mara.put(PATH.format("shop") + "?ref=next", data=mix_lock({"acorn": "1.2.0"}))

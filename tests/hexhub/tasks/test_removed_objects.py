@@ -1,4 +1,4 @@
-"""Objects of what was removed are erased."""
+"""The objects of removed releases are erased."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ async def test_object_that_was_still_referenced_is_erased_after_a_restart(
     assert await Eraser(store, storage, path=path, clock=hub.clock).erase_removed() == 1
 
 
-async def test_what_something_else_points_to_is_kept(hub: TestHub, mara: Person) -> None:
+async def test_an_object_with_another_reference_is_not_erased(hub: TestHub, mara: Person) -> None:
     await hub.organization("forest", mara)
     checksum = await published(hub, mara)
     assert await published(hub, mara, "forest") == checksum
@@ -97,9 +97,7 @@ async def test_what_something_else_points_to_is_kept(hub: TestHub, mara: Person)
     assert (await mara.get("/repos/forest/tarballs/acorn-1.0.0.tar")).status == 200
 
 
-async def test_an_object_that_cannot_be_erased_does_not_keep_the_others(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_one_failed_erasure_does_not_block_the_others(hub: TestHub, mara: Person) -> None:
     refused = await published(hub, mara)
     assert (await mara.publish(tarball("acorn", "1.1.0", {"a": b"a"}))).status == 201
     await remove(hub)
@@ -118,7 +116,7 @@ async def test_an_object_that_cannot_be_erased_does_not_keep_the_others(
     assert len(erased) == 1
 
 
-async def test_a_running_eraser_hears_of_a_removal(hub: TestHub, mara: Person) -> None:
+async def test_a_removal_wakes_the_eraser_task(hub: TestHub, mara: Person) -> None:
     checksum = await published(hub, mara)
     erased = asyncio.Event()
     erase = hub.hub.storage.erase

@@ -1,4 +1,4 @@
-"""Old releases go when nothing needs them, and can be brought back for a week."""
+"""Retention expires old, unused releases, which can be restored for a week."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ async def going(hub: TestHub, **given: object) -> Mapping[str, list[str]]:
     return await retention_task.preview(hub.hub.store, row, hub.hub.now())
 
 
-async def test_what_is_old_and_beyond_the_newest_goes(hub: TestHub, mara: Person) -> None:
+async def test_only_old_releases_beyond_the_keep_count_expire(hub: TestHub, mara: Person) -> None:
     assert await going(hub, keep=1, keep_days=1) == {}  # nothing is old enough
     hub.clock.ahead = timedelta(days=100)
     assert await going(hub, keep=1) == {
@@ -60,7 +60,7 @@ async def test_a_replaced_release_is_as_old_as_its_tarball(hub, mara):
     assert await going(hub, keep=4) == {}
 
 
-async def test_what_somebody_uses_stays(hub: TestHub, mara: Person) -> None:
+async def test_releases_in_use_do_not_expire(hub: TestHub, mara: Person) -> None:
     hub.clock.ahead = timedelta(days=100)
     needs = {"core": Requirement("== 1.0.0-dev.2", repository="acme")}
     body = package("ui", "1.0.0", requirements=needs)
@@ -78,7 +78,9 @@ async def test_what_somebody_uses_stays(hub: TestHub, mara: Person) -> None:
     assert await going(hub, keep=1) == {"core": ["1.1.0-dev.1"]}
 
 
-async def test_what_went_is_told_and_comes_back_within_a_week(hub: TestHub, mara: Person) -> None:
+async def test_expired_releases_are_reported_and_restorable_for_a_week(
+    hub: TestHub, mara: Person
+) -> None:
     row = await rules(hub, keep=3)
     assert not retention.is_due(row, hub.hub.now())
     hub.clock.ahead = timedelta(days=100)
@@ -107,13 +109,17 @@ async def test_what_went_is_told_and_comes_back_within_a_week(hub: TestHub, mara
         assert view.get(Release, "acme", "core", "1.0.0-dev.1") is not None
 
 
-async def test_a_package_has_rules_of_its_own(hub: TestHub, mara: Person) -> None:
+async def test_a_package_policy_overrides_the_organization_policy(
+    hub: TestHub, mara: Person
+) -> None:
     hub.clock.ahead = timedelta(days=100)
     await rules(hub, "core", keep=5)
     assert await going(hub, keep=1) == {}
 
 
-async def test_the_api_shows_what_would_go_before_it_does(hub: TestHub, mara: Person) -> None:
+async def test_the_api_previews_sets_and_deletes_a_retention_policy(
+    hub: TestHub, mara: Person
+) -> None:
     hub.clock.ahead = timedelta(days=100)
     path = "/api/orgs/acme/retention"
     tried = await mara.put(path, {"keep": 4, "dry_run": True})
@@ -132,6 +138,8 @@ async def test_the_api_shows_what_would_go_before_it_does(hub: TestHub, mara: Pe
 
 
 @pytest.mark.parametrize("given", [{"keep": "1"}, {"keep_days": 0}, {"only": "old"}, {"kept": 3}])
-async def test_rules_that_mean_nothing_are_refused(hub: TestHub, given: dict[str, object]) -> None:
+async def test_an_invalid_retention_policy_is_rejected(
+    hub: TestHub, given: dict[str, object]
+) -> None:
     with pytest.raises(Invalid):
         retention.build_policy("acme", "", given, hub.hub.now())

@@ -1,4 +1,4 @@
-"""People whom the provider no longer knows lose sessions first, and keys when they do not return."""
+"""SSO rechecks revoke a deprovisioned user's sessions, and suspend their keys after a grace period."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ async def works(person):
     return status == 200
 
 
-async def test_the_provider_is_asked_every_hour_with_a_token_that_the_tables_hide(hub, acme, mara):
+async def test_users_are_rechecked_hourly_with_an_encrypted_refresh_token(hub, acme, mara):
     (first,) = acme.tokens
     assert first.encode() not in only(hub, Identity).refresh_token
     await look(hub, HOUR / 2)
@@ -127,7 +127,7 @@ async def test_a_restored_hub_postpones_the_use_of_its_originals_tokens(tmp_path
         assert not await unchecked(node.hub)
 
 
-async def test_who_left_loses_the_session_then_the_keys_until_they_return(hub, acme, mara):
+async def test_a_deprovisioned_user_loses_sessions_and_then_keys_until_signing_in(hub, acme, mara):
     browser = await sign_in(hub, acme)
     assert (await browser.get("/dashboard")).status == 200
     known, acme.tokens = acme.tokens, []
@@ -148,7 +148,7 @@ async def test_who_left_loses_the_session_then_the_keys_until_they_return(hub, a
     assert await works(mara)
 
 
-async def test_who_returns_in_time_loses_nothing(hub, acme, mara):
+async def test_signing_in_during_the_grace_period_prevents_suspension(hub, acme, mara):
     acme.tokens = []
     await look(hub, HOUR)
     await sign_in(hub, acme)
@@ -178,7 +178,7 @@ async def test_an_outage_or_a_rejected_client_suspends_no_one(hub, acme, mara, f
     assert not await works(mara)
 
 
-async def test_a_sign_in_lifts_nothing_that_an_administrator_did(hub, acme, mara):
+async def test_sign_in_does_not_enable_an_account_that_an_administrator_disabled(hub, acme, mara):
     acme.tokens = []
     await look(hub, HOUR)
     await look(hub, 4 * DAY)
@@ -190,7 +190,7 @@ async def test_a_sign_in_lifts_nothing_that_an_administrator_did(hub, acme, mara
     assert only(hub, User).disabled
 
 
-async def test_the_last_administrator_goes_too(hub, acme, mara):
+async def test_rechecks_can_suspend_the_last_administrator(hub, acme, mara):
     await hub.hub.store.transact(users.set_admin, OPERATOR, "mara", True, hub.hub.now())
     acme.tokens = []
     await look(hub, HOUR)
@@ -199,7 +199,7 @@ async def test_the_last_administrator_goes_too(hub, acme, mara):
     assert not await works(mara)
 
 
-async def test_refresh_tokens_are_wrapped_anew_with_another_root(hub, acme, mara):
+async def test_refresh_tokens_survive_a_root_secret_rotation(hub, acme, mara):
     new = os.urandom(32)
     await hub.hub.store.transact(
         secret_rotation.rewrap, hub.hub.keys.root, new, lambda: os.urandom(12)
@@ -211,7 +211,7 @@ async def test_refresh_tokens_are_wrapped_anew_with_another_root(hub, acme, mara
     assert acme.asked.count("refresh") == 1
 
 
-async def test_one_odd_answer_keeps_nobody_else_from_being_asked_about(hub, acme, mara):
+async def test_one_malformed_response_does_not_block_other_rechecks(hub, acme, mara):
     acme.person = {"sub": "2", "preferred_username": "lena", "email": "lena@acme.example"}
     await sign_in(hub, acme)
     for odd in list(acme.tokens):

@@ -1,4 +1,4 @@
-"""What is counted per request: batches, last uses, and what happens when they cannot be written."""
+"""Batched download counts and key usage, including failed flushes."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ async def test_downloads_of_a_day_are_summed_in_one_row(hub: TestHub, release: R
         assert view.count(Downloads, PUBLIC, "acorn") == 2
 
 
-async def test_downloads_of_what_is_gone_are_dropped(
+async def test_downloads_of_a_deleted_release_are_dropped(
     hub: TestHub, mara: Person, release: Release
 ) -> None:
     counters = UsageCounters(hub.hub.store)
@@ -79,7 +79,7 @@ class Unwilling:
         return result
 
 
-async def test_counts_that_cannot_be_written_are_kept(hub: TestHub, release: Release) -> None:
+async def test_counts_are_retained_after_a_failed_flush(hub: TestHub, release: Release) -> None:
     store = Unwilling(hub.hub.store)
     counters = UsageCounters(store)  # type: ignore[arg-type]
     store.refuses = True
@@ -92,9 +92,7 @@ async def test_counts_that_cannot_be_written_are_kept(hub: TestHub, release: Rel
     assert _counted(hub) == 3
 
 
-async def test_what_is_counted_while_others_are_written_is_not_lost(
-    hub: TestHub, release: Release
-) -> None:
+async def test_downloads_during_a_flush_are_not_lost(hub: TestHub, release: Release) -> None:
     store = Unwilling(hub.hub.store)
     store.go_on.clear()
     counters = UsageCounters(store)  # type: ignore[arg-type]
@@ -108,7 +106,7 @@ async def test_what_is_counted_while_others_are_written_is_not_lost(
     assert _counted(hub) == 2
 
 
-async def test_nothing_counts_twice_when_a_node_stops_while_it_writes(
+async def test_a_shutdown_during_a_flush_does_not_count_twice(
     hub: TestHub, release: Release
 ) -> None:
     store = Unwilling(hub.hub.store)
@@ -122,7 +120,9 @@ async def test_nothing_counts_twice_when_a_node_stops_while_it_writes(
     assert _counted(hub) == 1
 
 
-async def test_the_last_use_of_a_key_is_kept_and_cut(hub: TestHub, mara: Person) -> None:
+async def test_the_last_key_use_is_stored_truncated_and_throttled(
+    hub: TestHub, mara: Person
+) -> None:
     counters, now = UsageCounters(hub.hub.store), hub.hub.now()
     lookup = hub.hub.secret_hash(mara.authorization or "")[:32]
     with hub.hub.store.view() as view:
@@ -141,7 +141,7 @@ async def test_the_last_use_of_a_key_is_kept_and_cut(hub: TestHub, mara: Person)
     assert hub.hub.store.applied == before
 
 
-async def test_counting_is_bounded(
+async def test_the_number_of_pending_counters_is_bounded(
     hub: TestHub, release: Release, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(counters_module, "WAITING_MAX", 2)

@@ -1,4 +1,4 @@
-"""Events reach webhooks: signed, in order, again after a failure, and nobody where they may not go."""
+"""Webhook delivery: signatures, ordering, retries and host restrictions."""
 
 from __future__ import annotations
 
@@ -139,7 +139,7 @@ async def test_two_secrets_sign_while_one_replaces_the_other(
     assert len(list(webhooks.signing_secrets(row, hub.hub.now() + timedelta(days=2)))) == 1
 
 
-async def test_eleven_failures_are_survived_and_twelve_end_the_hook(
+async def test_the_twelfth_failure_disables_a_webhook(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
     async def advance_to_retry(row):
@@ -189,7 +189,7 @@ async def test_a_backlog_does_not_keep_a_failing_webhook_enabled(hub, mara, inbo
     assert rows(hub)[0].due is not None
 
 
-async def test_gone_ends_a_hook_and_retry_after_is_obeyed(
+async def test_retry_after_is_honored_and_410_disables_a_webhook(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
     await added(hub, inbox)
@@ -220,7 +220,7 @@ async def test_a_redirect_is_not_followed(hub: TestHub, mara: Person, inbox: Rec
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
-async def test_members_reach_public_addresses_only(
+async def test_organization_webhooks_cannot_reach_private_addresses(
     hub: TestHub, mara: Person, inbox: Receiver, host: str
 ) -> None:
     inbox.url = inbox.url.replace("127.0.0.1", host)
@@ -232,7 +232,7 @@ async def test_members_reach_public_addresses_only(
     assert "HEXHUB_HOOK_HOSTS" in (row.error or "")
 
 
-async def test_a_receiver_that_hangs_keeps_nobody_waiting(
+async def test_a_hanging_receiver_does_not_block_other_webhooks(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
     hub.timings.webhook_s = 1.0
@@ -250,7 +250,7 @@ async def test_a_receiver_that_hangs_keeps_nobody_waiting(
             )
 
 
-async def test_who_leads_next_sends_what_was_not_sent_with_the_same_id(
+async def test_a_new_leader_resends_a_pending_event_with_the_same_id(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
     await added(hub, inbox)
@@ -265,7 +265,7 @@ async def test_who_leads_next_sends_what_was_not_sent_with_the_same_id(
     assert [message.id for message in inbox.messages] == [row.id] * 2
 
 
-def test_the_pauses_grow_from_half_a_minute_to_a_day() -> None:
+def test_retry_delays_grow_from_30_seconds_to_a_day() -> None:
     outcome = deliveries.Outcome(at=None, took_ms=0, status=500)  # type: ignore[arg-type]
     pauses = [deliveries.retry_delay(count, outcome) for count in range(1, deliveries.ATTEMPTS_MAX)]
     assert pauses[0] == timedelta(seconds=30)
@@ -273,7 +273,7 @@ def test_the_pauses_grow_from_half_a_minute_to_a_day() -> None:
     assert pauses == sorted(pauses)
 
 
-async def test_a_test_does_not_wait_until_a_receiver_has_rested(
+async def test_a_test_event_bypasses_the_backoff(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
     hub.clock.stop()
@@ -295,7 +295,7 @@ async def test_a_test_does_not_wait_until_a_receiver_has_rested(
     assert kinds == ["release.publish", "release.publish", "hook.test"]
 
 
-async def test_nor_does_an_event_that_somebody_sends_again(
+async def test_a_manual_redelivery_bypasses_the_backoff(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
     hub.clock.stop()
@@ -312,7 +312,7 @@ async def test_nor_does_an_event_that_somebody_sends_again(
     assert ids == [failed.id] * 2
 
 
-async def test_an_offline_hub_tells_the_hosts_that_its_operator_listed(
+async def test_an_offline_hub_delivers_only_to_allowed_hosts(
     hub: TestHub, mara: Person, inbox: Receiver
 ) -> None:
     await added(hub, inbox, organization="")  # the hub's own, which may go anywhere otherwise

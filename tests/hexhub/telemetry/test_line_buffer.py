@@ -1,4 +1,4 @@
-"""Lines that wait for others come out whole, in order, and before the process ends."""
+"""Buffered log lines are written whole, in order, and before the process exits."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def said(end: str, wait: str = "pass") -> tuple[int, list[dict[str, object]]]:
         ("crash('no')", 70, "fatal Raft error, exiting: no"),
     ],
 )
-def test_no_line_is_lost_at_an_end(end: str, status: int, last: str | None) -> None:
+def test_buffered_lines_are_flushed_on_exit(end: str, status: int, last: str | None) -> None:
     code, lines = said(end)
     assert code == status
     assert [line["event"] for line in lines] == [
@@ -82,13 +82,13 @@ def test_no_line_is_lost_at_an_end(end: str, status: int, last: str | None) -> N
     assert [line["request_id"] for line in lines if "request_id" in line] == ['1"', '2"', '3"']
 
 
-def test_a_kill_loses_only_what_came_last() -> None:
+def test_a_kill_loses_only_the_most_recent_lines() -> None:
     code, lines = said("import os; os.kill(os.getpid(), 9)", "await asyncio.sleep(0.5)")
     assert code == -9
     assert [line.get("request_id") for line in lines] == ['1"', None, '2"']
 
 
-def test_the_line_of_a_request_has_the_fields_of_a_release() -> None:
+def test_a_request_log_line_has_the_released_fields() -> None:
     _, [line, *_] = said("pass")
     assert list(line) == [
         *("request_id", "method", "route", "path", "status", "duration_ms", "actor", "ip"),
@@ -97,7 +97,7 @@ def test_the_line_of_a_request_has_the_fields_of_a_release() -> None:
     assert (line["path"], line["duration_ms"], line["actor"]) == ("/ä\udc80", 1.2, None)
 
 
-def test_many_lines_do_not_wait_and_few_wait_together() -> None:
+def test_lines_are_batched_and_a_full_buffer_is_flushed_immediately() -> None:
     out, waiting = Kept(), []
     lines = LineBuffer(out, waiting.append)
     for number in range(LINES_MAX + 2):
@@ -108,7 +108,7 @@ def test_many_lines_do_not_wait_and_few_wait_together() -> None:
     assert "".join(out.writes) == "".join(f"{number}\n" for number in range(LINES_MAX + 2))
 
 
-def test_processes_do_not_break_into_lines_of_others_on_a_pipe() -> None:
+def test_lines_from_several_processes_do_not_interleave_on_a_pipe() -> None:
     reading, writing = os.pipe()
     writers = [
         subprocess.Popen(
@@ -132,7 +132,7 @@ def test_processes_do_not_break_into_lines_of_others_on_a_pipe() -> None:
         assert [line for line in lines if line.startswith(name)] == wanted
 
 
-def test_a_line_longer_than_a_piece_and_a_reader_who_left() -> None:
+def test_long_lines_are_written_whole_and_a_closed_pipe_is_tolerated() -> None:
     text = f"{'x' * PIECE * 2}\nshort\n{'y' * PIECE}"
     reading, writing = os.pipe()
     StandardError(writing).write(text)

@@ -1,4 +1,4 @@
-"""A log file stays below its size, loses no line that is new, and follows whoever moves it."""
+"""Log file rotation, including external rotation and several writers."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ for number in range(300):
 """
 
 
-def test_a_full_file_is_set_aside_and_one_older_is_kept(tmp_path: Path) -> None:
+def test_a_full_log_is_rotated_and_one_old_file_is_retained(tmp_path: Path) -> None:
     path = tmp_path / "hexhub.log"
     file = LogFile(path, 100)
     for number in range(100):
@@ -32,7 +32,7 @@ def test_a_full_file_is_set_aside_and_one_older_is_kept(tmp_path: Path) -> None:
     assert 12 < 100 - first < 30
 
 
-def test_a_file_that_others_renamed_or_removed_is_begun_anew(tmp_path: Path) -> None:
+def test_a_renamed_or_deleted_log_file_is_recreated(tmp_path: Path) -> None:
     path = tmp_path / "hexhub.log"
     file = LogFile(path, 1 << 20)
     file.write("one\n")
@@ -60,7 +60,7 @@ def test_several_processes_write_to_one_file(tmp_path: Path) -> None:
         assert numbers == list(range(numbers[0], 300)) if numbers else True
 
 
-def test_what_is_printed_follows_the_log_into_the_new_file(tmp_path: Path) -> None:
+def test_standard_output_follows_log_rotation(tmp_path: Path) -> None:
     """As `cluster.sh start --detach` starts a node: its streams are the very file."""
     path = tmp_path / "hexhub.log"
     script = (

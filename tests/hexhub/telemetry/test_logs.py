@@ -39,7 +39,7 @@ def said(format: str) -> str:
     return done.stderr
 
 
-def test_lines_are_objects_that_name_their_request() -> None:
+def test_json_log_lines_include_their_request_id() -> None:
     failed, library, own = [json.loads(line) for line in said("json").splitlines()]
     assert failed["request_id"] == library["request_id"] == "c0ffee-c0ffee-c0ffee-c0ffee"
     assert failed["exception"][0]["exc_type"] == "ValueError"
@@ -49,14 +49,14 @@ def test_lines_are_objects_that_name_their_request() -> None:
 
 
 @pytest.mark.parametrize("format", ["json", "pretty"])
-def test_a_traceback_shows_where_and_no_variable(format: str) -> None:
+def test_a_traceback_omits_local_variables(format: str) -> None:
     text = said(format)
     assert "check" in text
     assert "wrong password" in text
     assert "canary" not in text
 
 
-def test_a_request_is_one_short_line_on_a_terminal_and_cannot_steer_it() -> None:
+def test_a_terminal_request_line_is_short_and_escapes_control_characters() -> None:
     event = {
         "event": "request",
         "method": "GET",

@@ -1,4 +1,4 @@
-"""Request ids go where the work goes; spans tell its parts when somebody records them."""
+"""Propagation of request IDs and tracing spans."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def inside(child: ReadableSpan, parent: ReadableSpan) -> bool:
     return child.parent is not None and child.parent.span_id == parent.context.span_id
 
 
-async def test_a_publish_is_a_span_of_its_caller_with_the_transaction_inside(
+async def test_a_publish_span_continues_the_callers_trace_and_contains_the_transaction(
     hub: TestHub, exported: InMemorySpanExporter
 ) -> None:
     mara = await hub.user("mara")
@@ -71,7 +71,7 @@ async def test_a_publish_is_a_span_of_its_caller_with_the_transaction_inside(
     assert inside(named(exported, "approvals.publish"), request)
 
 
-async def test_a_trace_that_is_no_trace_begins_a_new_one(
+async def test_an_invalid_traceparent_starts_a_new_trace(
     hub: TestHub, exported: InMemorySpanExporter
 ) -> None:
     assert (await hub.nobody.get("/status", traceparent="00-zz-1")).status == 200
@@ -79,7 +79,7 @@ async def test_a_trace_that_is_no_trace_begins_a_new_one(
     assert request.parent is None
 
 
-async def test_a_fetch_from_the_upstream_goes_on_with_trace_and_id(
+async def test_an_upstream_fetch_propagates_the_trace_and_request_id(
     pair: Pair, exported: InMemorySpanExporter
 ) -> None:
     await pair.publish("moss", "1.0.0")
@@ -96,7 +96,7 @@ async def test_a_fetch_from_the_upstream_goes_on_with_trace_and_id(
     assert sent["traceparent"].startswith(f"00-{trace_id:032x}-{span_id:016x}-")
 
 
-async def test_an_id_made_of_words_stays_in_the_house(pair: Pair) -> None:
+async def test_a_free_text_request_id_is_not_sent_upstream(pair: Pair) -> None:
     await pair.publish("fern", "1.0.0")
     words = "build of our secret product"
     answer = await pair.get("/packages/fern", X_Request_Id=words)
@@ -105,7 +105,7 @@ async def test_an_id_made_of_words_stays_in_the_house(pair: Pair) -> None:
     assert all("x-request-id" not in map(str.lower, sent) for sent in pair.between.headers)
 
 
-async def test_a_failed_request_is_a_failed_span_without_its_words(
+async def test_a_failed_span_omits_the_exception_message(
     hub: TestHub, exported: InMemorySpanExporter
 ) -> None:
     with pytest.raises(RuntimeError), tracing.span("work"):
@@ -115,7 +115,7 @@ async def test_a_failed_request_is_a_failed_span_without_its_words(
     assert not span.events
 
 
-def test_without_the_extra_a_node_says_what_is_missing() -> None:
+def test_tracing_without_the_otel_extra_reports_how_to_install_it() -> None:
     code = (
         "import sys; sys.modules['opentelemetry'] = None\n"
         "from hexhub.errors import CannotStart\n"
@@ -126,7 +126,7 @@ def test_without_the_extra_a_node_says_what_is_missing() -> None:
     assert "pip install 'hexhub[otel] @ SOURCE'" in done.stdout
 
 
-async def test_nothing_is_recorded_when_nobody_asked(hub: TestHub) -> None:
+async def test_no_span_is_recorded_while_tracing_is_disabled(hub: TestHub) -> None:
     with tracing.span("work") as span:
         assert span is None
         assert tracing.context_headers() == {}
@@ -148,7 +148,7 @@ def lines(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[dict[str, Any]]]:
     structlog.configure(**before)
 
 
-async def test_what_a_peer_does_for_a_request_is_logged_there_with_its_id(
+async def test_peer_requests_propagate_the_request_id_and_trace(
     tmp_path: Path, lines: list[dict[str, Any]], exported: InMemorySpanExporter
 ) -> None:
     async with several(tmp_path, 2) as (one, two):

@@ -157,7 +157,7 @@ def test_two_factor_challenge_prompts_only_on_a_terminal(mock, monkeypatch):
     assert mock.requests[-1].headers["x-hex-otp"] == "012345"
 
 
-def test_private_ca(start_mock, tmp_path):
+def test_a_private_ca_is_trusted_only_when_configured(start_mock, tmp_path):
     certificate, key = certificates.write(tmp_path, "localhost")
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate, key)

@@ -1,4 +1,4 @@
-"""What ends with an account, a membership, or time."""
+"""Credentials are revoked with their account or membership, and deleted after they expire."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def _join(hub: TestHub, name: str, organization: str) -> None:
     )
 
 
-async def test_a_key_from_before_does_not_come_back_with_the_membership(
+async def test_rejoining_an_organization_does_not_restore_old_keys(
     hub: TestHub, mara: Person
 ) -> None:
     await hub.user("nils")
@@ -59,9 +59,7 @@ async def test_a_key_from_before_does_not_come_back_with_the_membership(
     assert (await client.get("/api/users/me")).status == 200
 
 
-async def test_a_membership_that_came_back_counts_from_the_next_refresh(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_a_token_refresh_applies_a_restored_membership(hub: TestHub, mara: Person) -> None:
     await hub.user("nils")
     await hub.organization("forest", mara, nils="read")
     first = await let_in(hub, "nils")
@@ -71,7 +69,9 @@ async def test_a_membership_that_came_back_counts_from_the_next_refresh(
     assert (await bearer(hub, "nils", fresh).get("/repos/forest/names")).status == 200
 
 
-async def test_leaving_one_organization_leaves_the_others(hub: TestHub, mara: Person) -> None:
+async def test_leaving_one_organization_retains_access_to_the_others(
+    hub: TestHub, mara: Person
+) -> None:
     await hub.user("nils")
     await hub.organization("forest", mara, nils="read")
     await hub.organization("meadow", mara, nils="read")
@@ -82,7 +82,7 @@ async def test_leaving_one_organization_leaves_the_others(hub: TestHub, mara: Pe
     assert (await mara.get("/repos/forest/names")).status == 200
 
 
-async def test_the_end_of_a_key_by_leaving_is_written_down(hub: TestHub, mara: Person) -> None:
+async def test_a_key_revocation_caused_by_leaving_is_audited(hub: TestHub, mara: Person) -> None:
     await hub.user("nils")
     await hub.organization("forest", mara, nils="read")
     await hub.key("nils", "repository:forest")
@@ -92,7 +92,7 @@ async def test_the_end_of_a_key_by_leaving_is_written_down(hub: TestHub, mara: P
     assert "key.remove" in actions
 
 
-async def test_disabling_ends_a_device_code_that_was_approved_but_not_fetched(
+async def test_disabling_a_user_invalidates_an_approved_device_code(
     hub: TestHub, mara: Person
 ) -> None:
     asked = await device(hub)
@@ -116,7 +116,7 @@ async def test_an_organization_cannot_take_the_name_of_a_former_user(hub: TestHu
         await hub.hub.store.transact(organizations.create, OPERATOR, "nils", "mara", hub.hub.now())
 
 
-async def test_what_has_ended_is_forgotten_and_nothing_else(hub: TestHub, mara: Person) -> None:
+async def test_cleanup_deletes_only_expired_credentials(hub: TestHub, mara: Person) -> None:
     old = await let_in(hub, "mara")
     await device(hub)
     hub.clock.ahead = timedelta(days=15)
@@ -135,7 +135,7 @@ async def test_what_has_ended_is_forgotten_and_nothing_else(hub: TestHub, mara: 
     assert gone.value["error_description"] == "Invalid refresh token"
 
 
-async def test_many_rows_are_forgotten_in_chunks(hub: TestHub) -> None:
+async def test_cleanup_deletes_expired_rows_across_batches(hub: TestHub) -> None:
     now = hub.hub.now()
 
     def fill(tx: Transaction) -> None:
@@ -161,7 +161,7 @@ def test_an_access_token_lives_long_enough_for_clients() -> None:
     assert left > 300
 
 
-async def test_a_password_from_the_operator_ends_every_session(hub: TestHub, mara: Person) -> None:
+async def test_an_operator_password_reset_revokes_every_session(hub: TestHub, mara: Person) -> None:
     client = bearer(hub, "mara", await let_in(hub, "mara"))
     hashed = await hub.hub.auth.passwords.hash("another password")
     await hub.hub.store.transact(users.set_password, OPERATOR, "mara", hashed, hub.hub.now())

@@ -1,4 +1,4 @@
-"""Whom a file names before they have an account: who gets the role, and who cannot take it."""
+"""Pending members receive their role only after their identity is verified."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ async def make(hub: TestHub, name: str, address: str, **more: Any) -> None:
     await hub.hub.store.transact(users.create, origin, name, address, None, hub.hub.now(), **given)
 
 
-async def test_the_provider_knows_who_somebody_is(expecting: TestHub) -> None:
+async def test_a_verified_sso_account_receives_its_pending_membership(expecting: TestHub) -> None:
     store, now = expecting.hub.store, expecting.hub.now()
     who = (
         "https://login.example.org",
@@ -52,7 +52,9 @@ async def test_the_provider_knows_who_somebody_is(expecting: TestHub) -> None:
     assert members(expecting) == {"joan": "admin"}
 
 
-async def test_an_operator_knows_it_too(expecting: TestHub) -> None:
+async def test_an_operator_created_account_receives_its_pending_membership(
+    expecting: TestHub,
+) -> None:
     await make(expecting, "samuel", "sam@example.org", origin=OPERATOR)
     assert members(expecting) == {"samuel": "write"}
     assert await plan(expecting, FILE) == []
@@ -65,7 +67,7 @@ async def plan(hub: TestHub, text: str) -> list[str]:
     return [f"{each.sign} {' '.join(each.name)}" for each in changes]
 
 
-async def test_nobody_takes_the_name_or_address_of_another(expecting: TestHub) -> None:
+async def test_the_username_and_email_of_a_pending_member_are_reserved(expecting: TestHub) -> None:
     with pytest.raises(Invalid, match="is reserved for a pending member"):
         await make(expecting, "joan", "me@example.org")
     with pytest.raises(Invalid, match="is reserved for a pending member"):
@@ -77,7 +79,7 @@ async def test_nobody_takes_the_name_or_address_of_another(expecting: TestHub) -
     assert members(expecting) == {}
 
 
-async def test_a_mail_that_arrived_proves_the_address(expecting: TestHub) -> None:
+async def test_email_verification_grants_a_pending_membership(expecting: TestHub) -> None:
     store, now = expecting.hub.store, expecting.hub.now()
     await make(expecting, "samuel", "sam@example.org", verified=False)
     assert members(expecting) == {}
@@ -89,7 +91,7 @@ async def test_a_mail_that_arrived_proves_the_address(expecting: TestHub) -> Non
 
 
 @pytest.mark.parametrize(("role", "joins"), [("admin", True), ("read", False)])
-async def test_an_invitation_gives_no_more_than_it_says(
+async def test_an_invitation_cannot_claim_a_higher_pending_role(
     expecting: TestHub, role: str, joins: bool
 ) -> None:
     store, now = expecting.hub.store, expecting.hub.now()
@@ -104,7 +106,7 @@ async def test_an_invitation_gives_no_more_than_it_says(
     assert members(expecting) == ({"joan": "admin"} if joins else {})
 
 
-async def test_without_a_seat_somebody_stays_expected(expecting: TestHub) -> None:
+async def test_a_member_stays_pending_until_a_seat_is_free(expecting: TestHub) -> None:
     for name in ("ann", "bob", "cat"):
         await make(expecting, name, f"{name}@example.org")
         await expecting.hub.store.transact(

@@ -1,4 +1,4 @@
-"""What a key or a token carries is asked in one place."""
+"""Only one module interprets the permissions of keys and tokens."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def _looks(path: Path) -> bool:
     return False
 
 
-def test_only_one_file_decides_by_what_a_credential_carries() -> None:
+def test_only_the_permissions_module_inspects_credential_permissions() -> None:
     found = {str(path.relative_to(SOURCE)) for path in SOURCE.rglob("*.py") if _looks(path)}
     assert "domain/accounts/permissions.py" in found
     assert found - {"domain/accounts/permissions.py"} - set(ELSEWHERE) == set(), (

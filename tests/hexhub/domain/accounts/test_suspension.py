@@ -31,7 +31,7 @@ async def test_an_account_is_active_only_after_every_source_is_lifted(hub):
         assert await hub.hub.store.transact(check, added, lifted) == [True, True, False]
 
 
-async def test_resume_does_not_readmit_a_user_who_was_deprovisioned_meanwhile(hub):
+async def test_resume_does_not_readmit_a_deprovisioned_user(hub):
     await hub.user("mara")
     transact = hub.hub.store.transact
     for stop, start in ((suspension.suspend, suspension.resume), (users.disable, users.enable)):

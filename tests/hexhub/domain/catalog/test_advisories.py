@@ -27,7 +27,7 @@ async def publish(who: Person, *versions: str) -> None:
         assert (await who.publish(tar)).status == 201
 
 
-async def test_the_registry_tells_which_releases_are_affected(hub: TestHub, mara: Person) -> None:
+async def test_the_registry_marks_affected_releases(hub: TestHub, mara: Person) -> None:
     await publish(mara, "1.0.0", "1.2.0", "2.0.0-rc.1")
     assert (await registry_package(hub, "acorn")).advisories == ()
 
@@ -45,7 +45,7 @@ async def test_the_registry_tells_which_releases_are_affected(hub: TestHub, mara
     assert [listed.versions[i] for i in listed.with_advisories] == ["1.0.0", "2.0.0-rc.1"]
 
 
-async def test_the_api_shows_them_with_package_and_release(hub: TestHub, mara: Person) -> None:
+async def test_package_and_release_responses_include_advisories(hub: TestHub, mara: Person) -> None:
     await publish(mara, "1.0.0", "1.2.0")
     assert (await hub.nobody.get("/api/packages/acorn")).value["security_advisories"] == []
     await put(hub, advisory(), advisory(id="GHSA-2", published="2026-01-09T00:00:00Z"))
@@ -65,7 +65,9 @@ async def test_the_api_shows_them_with_package_and_release(hub: TestHub, mara: P
     assert fixed["security_advisories"] == []
 
 
-async def test_a_withdrawn_advisory_is_gone(hub: TestHub, mara: Person) -> None:
+async def test_a_withdrawn_advisory_is_removed_from_the_registry_and_api(
+    hub: TestHub, mara: Person
+) -> None:
     await publish(mara, "1.0.0")
     await put(hub, advisory())
     assert await put(hub, advisory()) == [], "nothing is new the second time"
@@ -76,7 +78,7 @@ async def test_a_withdrawn_advisory_is_gone(hub: TestHub, mara: Person) -> None:
     assert (await hub.nobody.get("/api/packages/acorn")).value["security_advisories"] == []
 
 
-async def test_a_later_release_is_judged_as_well(hub: TestHub, mara: Person) -> None:
+async def test_an_advisory_applies_to_releases_published_later(hub: TestHub, mara: Person) -> None:
     await put(hub, advisory())
     await publish(mara, "1.1.9", "1.2.0")
 
@@ -84,7 +86,7 @@ async def test_a_later_release_is_judged_as_well(hub: TestHub, mara: Person) -> 
     assert [each.advisory_indexes for each in package.releases] == [(0,), ()]
 
 
-async def test_an_advisory_of_our_own_leads_to_what_it_names(hub: TestHub, mara: Person) -> None:
+async def test_a_custom_advisory_links_to_its_own_reference_url(hub: TestHub, mara: Person) -> None:
     """osv.dev has no page for it."""
     await publish(mara, "1.0.0")
     page = "https://acme.example/security/2026-1"

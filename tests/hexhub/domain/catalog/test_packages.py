@@ -1,4 +1,4 @@
-"""Packages: what mirrors rely on."""
+"""Package timestamps, on which mirrors depend."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import docs, package
 
 
-async def test_the_date_of_a_package_never_goes_back(hub: TestHub, mara: Person) -> None:
+async def test_the_update_time_of_a_package_never_decreases(hub: TestHub, mara: Person) -> None:
     """Clocks of two nodes differ, and a mirror refuses a list of names with an older date."""
     await mara.publish(package("pine", "1.0.0"))
 

@@ -1,4 +1,4 @@
-"""How many people approve a release, and how many it takes to make that fewer."""
+"""Raising and lowering the number of required approvals."""
 
 from __future__ import annotations
 
@@ -33,7 +33,9 @@ async def acme(hub: TestHub) -> TestHub:
     return hub
 
 
-async def test_more_approvals_count_at_once_and_fewer_when_others_agree(acme: TestHub) -> None:
+async def test_raising_required_approvals_is_immediate_and_lowering_needs_votes(
+    acme: TestHub,
+) -> None:
     assert (await change(acme, "mara", 2)).approvals == 2
     for who in ("mara", "mara", "olaf"):
         rules = await change(acme, who, 0)
@@ -43,14 +45,14 @@ async def test_more_approvals_count_at_once_and_fewer_when_others_agree(acme: Te
         assert (await change(acme, who, 1)).approvals == left
 
 
-async def test_the_operator_lowers_it_alone_and_other_members_do_not(acme: TestHub) -> None:
+async def test_the_operator_can_lower_required_approvals_and_a_writer_cannot(acme: TestHub) -> None:
     await change(acme, "mara", 2)
     with pytest.raises(NotFound):
         await change(acme, "writer", 0)
     assert (await change(acme, None, 0)).approvals == 0
 
 
-async def test_a_number_that_nobody_could_reach_is_refused(hub: TestHub) -> None:
+async def test_an_invalid_or_unattainable_approval_count_is_rejected(hub: TestHub) -> None:
     mara = await hub.user("mara")
     await hub.organization("acme", mara)
     for approvals in (2, 3, -1, "1", True):
@@ -58,7 +60,7 @@ async def test_a_number_that_nobody_could_reach_is_refused(hub: TestHub) -> None
             await change(hub, "mara", approvals)
 
 
-async def test_a_key_of_the_organization_lowers_nothing(acme: TestHub) -> None:
+async def test_an_organization_key_cannot_lower_required_approvals(acme: TestHub) -> None:
     await change(acme, "mara", 1)
     key = await acme.key("acme", "api", "organization", organization=True)
     answer = await key.request("PATCH", "/api/orgs/acme/publishing", json={"approvals": 0})

@@ -1,4 +1,4 @@
-"""A repository holds no more than its quota, whoever publishes at once, and the sums stay right."""
+"""Quota enforcement and usage accounting, including concurrent publishes."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def refused(answer: Answer) -> str:
     return str(answer.errors["quota"])
 
 
-async def test_what_does_not_fit_is_refused_in_words_and_leaves_nothing(
+async def test_a_publish_above_the_quota_is_rejected_and_stores_nothing(
     hub: TestHub, mara: Person
 ) -> None:
     body = package("decimal")
@@ -51,7 +51,7 @@ async def test_what_does_not_fit_is_refused_in_words_and_leaves_nothing(
     assert (await mara.publish(package("ecto"))).status == 201  # hexpm has no quota
 
 
-async def test_packages_are_bounded_and_new_versions_of_old_ones_are_not(
+async def test_the_package_quota_allows_new_versions_of_existing_packages(
     hub: TestHub, mara: Person
 ) -> None:
     await bounded(hub, "hexpm", None, 1)
@@ -60,7 +60,7 @@ async def test_packages_are_bounded_and_new_versions_of_old_ones_are_not(
     assert "has reached its package quota (1 of 1)" in refused(await mara.publish(package("ecto")))
 
 
-async def test_what_is_replaced_or_taken_away_makes_room(hub: TestHub, mara: Person) -> None:
+async def test_replacing_or_reverting_a_release_frees_quota(hub: TestHub, mara: Person) -> None:
     small, large = package("decimal"), package("decimal", text="x" * 20_000)
     await bounded(hub, "hexpm", len(large))
     assert (await mara.publish(small)).status == 201
@@ -72,7 +72,9 @@ async def test_what_is_replaced_or_taken_away_makes_room(hub: TestHub, mara: Per
     assert (await mara.publish(package("ecto"))).status == 201
 
 
-async def test_removals_and_moves_are_counted_on_both_sides(hub: TestHub, mara: Person) -> None:
+async def test_moves_and_removals_update_the_usage_of_each_repository(
+    hub: TestHub, mara: Person
+) -> None:
     store, now = hub.hub.store, hub.hub.now
     await hub.organization("acme", mara)
     for repository in ("hexpm", "acme"):
@@ -92,16 +94,14 @@ async def test_removals_and_moves_are_counted_on_both_sides(hub: TestHub, mara: 
         assert view.get(Quota, "acme") is None
 
 
-async def test_those_who_publish_at_once_cannot_both_take_the_last_place(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_concurrent_publishes_cannot_exceed_the_quota(hub: TestHub, mara: Person) -> None:
     await bounded(hub, "hexpm", None, 3)
     answers = await asyncio.gather(*(mara.publish(package(f"p{n}_x")) for n in range(8)))
     assert sorted(answer.status for answer in answers) == [201] * 3 + [422] * 5
     assert held(hub, "hexpm")[1] == 3
 
 
-async def test_a_quota_is_audited_counts_what_is_there_and_can_be_taken_away(
+async def test_a_quota_counts_existing_releases_and_its_changes_are_audited(
     hub: TestHub, mara: Person
 ) -> None:
     body = package("decimal")
@@ -123,7 +123,7 @@ async def test_a_quota_is_audited_counts_what_is_there_and_can_be_taken_away(
     ("size", "packages", "field"),
     [(-1, None, "bytes"), ("1", None, "bytes"), (None, True, "packages"), (None, None, "bytes")],
 )
-async def test_a_bound_is_a_number(
+async def test_an_invalid_quota_or_unknown_repository_is_rejected(
     hub: TestHub, size: object, packages: object, field: str
 ) -> None:
     now = hub.hub.now()

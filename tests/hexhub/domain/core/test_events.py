@@ -1,4 +1,4 @@
-"""Every kind of event: documented, told in a sentence, and with a page that it leads to."""
+"""Every event kind has documentation, a summary and a link."""
 
 from __future__ import annotations
 
@@ -32,16 +32,16 @@ def literals() -> set[str]:
     return {each for each in found if not each.endswith((".", ".html", ".txt", ".css", ".js"))}
 
 
-def test_every_kind_that_the_source_names_is_known() -> None:
+def test_every_event_kind_in_the_source_is_declared() -> None:
     assert literals() - events.KINDS.keys() == set()
 
 
-def test_every_kind_has_an_example_and_nothing_else_has() -> None:
+def test_the_documented_examples_cover_exactly_the_event_kinds() -> None:
     assert examples().keys() == events.KINDS.keys()
 
 
 @pytest.mark.parametrize("kind", events.KINDS)
-def test_an_example_reads_as_a_chat_room_gets_it(kind: str) -> None:
+def test_each_event_summary_matches_its_documented_example(kind: str) -> None:
     sentence, data = examples()[kind]
     assert events.summarize("mara", kind, data) == sentence
     assert "something" not in sentence
@@ -52,7 +52,7 @@ def test_an_example_reads_as_a_chat_room_gets_it(kind: str) -> None:
     assert webhooks_payloads.path_of(record).startswith("/")
 
 
-def test_the_whole_message_of_the_page_is_one() -> None:
+def test_the_documented_webhook_payload_matches_a_real_one() -> None:
     page = PAGE.with_name("webhooks.md").read_text("utf-8")
     text = page.partition("```json\n")[2].partition("```")[0]
     shown = json.loads(text)
@@ -76,7 +76,7 @@ def _named(record: AuditRecord) -> dict[str, str]:
 HOSTILE = "<!channel> [a](http://x) *b* @everyone `c` & d"
 
 
-def test_names_stay_text_in_chat_rooms() -> None:
+def test_chat_payloads_escape_markup_in_names() -> None:
     slack = webhooks_chat.build_payload("slack", HOSTILE, "https://hub.example/x")
     defanged = HOSTILE.replace("://", "[:]//")
     assert slack["text"] == defanged.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
@@ -91,7 +91,7 @@ def test_names_stay_text_in_chat_rooms() -> None:
     assert '"url": "https://hub.example/x"' in teams
 
 
-def test_a_template_in_a_name_is_no_template() -> None:
+def test_format_placeholders_in_a_name_are_not_expanded() -> None:
     params = {"name": "{package.__class__}\nsecond line"}
     said = events.summarize("mara", "key.remove", params)
     assert said == "mara revoked the key {package.__class__} second line"
@@ -281,7 +281,7 @@ def _calls(function: ast.FunctionDef | ast.ClassDef, module: str) -> Function:
     return called, writes
 
 
-def test_whatever_changes_a_table_leaves_a_record() -> None:
+def test_every_table_change_writes_an_audit_record() -> None:
     known = functions()
 
     def reached(name: str, seen: set[str]) -> set[str]:

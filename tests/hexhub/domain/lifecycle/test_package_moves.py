@@ -22,7 +22,7 @@ async def status(who: Person, path: str) -> int:
     return (await who.get(path)).status
 
 
-async def test_a_public_package_becomes_private_with_everything_of_it(
+async def test_a_move_to_a_private_repository_retains_owners_and_history(
     hub: TestHub, mara: Person
 ) -> None:
     await hub.user("olaf")
@@ -62,7 +62,7 @@ async def test_a_private_package_becomes_public_and_has_an_owner(
     assert (await mara.publish(tarball("acorn", "1.1.0", FILES))).status == 201
 
 
-async def test_what_others_need_or_could_not_see_stays(hub: TestHub, mara: Person) -> None:
+async def test_a_move_that_would_break_dependencies_is_refused(hub: TestHub, mara: Person) -> None:
     await hub.organization("forest", mara)
     await mara.publish(tarball("acorn", "1.0.0", FILES), repository="forest")
     oak = tarball(
@@ -80,7 +80,7 @@ async def test_what_others_need_or_could_not_see_stays(hub: TestHub, mara: Perso
         await move(hub, "oak", "forest", "coast")
 
 
-async def test_a_taken_name_is_not_overwritten(hub: TestHub, mara: Person) -> None:
+async def test_a_move_to_a_taken_name_is_refused(hub: TestHub, mara: Person) -> None:
     await hub.organization("forest", mara)
     for repository in (None, "forest"):
         await mara.publish(tarball("acorn", "1.0.0", FILES), repository=repository)

@@ -1,4 +1,4 @@
-"""What an administrator takes away for good."""
+"""Permanent removal of releases, packages and organizations."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ async def remove_package(hub: TestHub, repository: str = "hexpm", reason: str = 
     )
 
 
-async def test_a_removed_package_is_gone_everywhere_and_reserved(
+async def test_a_removed_package_is_unavailable_and_its_name_is_reserved(
     hub: TestHub, mara: Person
 ) -> None:
     await publish(mara, "1.0.0")
@@ -85,7 +85,9 @@ async def test_removing_needs_a_reason_and_something_to_remove(hub: TestHub, mar
         await remove_package(hub, repository="forest")
 
 
-async def test_an_organization_goes_with_everything_of_it(hub: TestHub, mara: Person) -> None:
+async def test_deleting_an_organization_revokes_its_keys_and_reserves_its_name(
+    hub: TestHub, mara: Person
+) -> None:
     await hub.organization("forest", mara)
     forest = await hub.key("forest", "api", organization=True)
     await publish(mara, "1.0.0", "forest")
@@ -102,7 +104,7 @@ async def test_an_organization_goes_with_everything_of_it(hub: TestHub, mara: Pe
         await hub.organization("forest", mara)
 
 
-async def test_an_organization_that_alone_owns_a_public_package_stays(
+async def test_the_sole_owner_organization_of_a_public_package_cannot_be_deleted(
     hub: TestHub, mara: Person
 ) -> None:
     await hub.organization("forest", mara)

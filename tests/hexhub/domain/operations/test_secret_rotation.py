@@ -1,4 +1,4 @@
-"""Another root secret: what was encrypted under the former one opens under it."""
+"""Root secret rotation reencrypts the stored values."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.hexhub.tasks.test_webhooks_sender import SECRET, added
 from tests.support.receiver import Receiver
 
 
-async def test_webhooks_go_on_under_another_root(hub: TestHub) -> None:
+async def test_rotation_reencrypts_webhook_urls_and_secrets(hub: TestHub) -> None:
     await hub.organization("acme", await hub.user("mara"))
     await added(hub, Receiver("https://example.org/in"))
     new = os.urandom(32)

@@ -1,4 +1,4 @@
-"""Rules for licences: by what an expression means, with words for none and for unknown ones."""
+"""License rules for expressions, and for missing and unknown licenses."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def verdict(licenses: tuple[str, ...] | None, *rules: Rule) -> Verdict:
         (("x " * 2000 + "AGPL",), ["deny AGPL-*", "allow unknown"], True),
     ],
 )
-def test_licences_are_judged_by_their_meaning(
+def test_license_rules_evaluate_the_meaning_of_an_expression(
     licenses: tuple[str, ...] | None, values: list[str], refused: bool
 ) -> None:
     assert verdict(licenses, *map(rule, values)).refused is refused
@@ -84,7 +84,7 @@ def test_no_surrounding_text_hides_a_denied_license():
         assert not verdict((before + after,), *rules).refused
 
 
-def test_a_verdict_says_how_a_spelling_was_read() -> None:
+def test_a_verdict_reports_how_a_license_name_was_normalized() -> None:
     assert verdict(("Apache 2",), rule("deny AGPL-*")).why == (
         'its license is Apache-2.0 ("Apache 2" is read as Apache-2.0)'
     )
@@ -106,7 +106,7 @@ def test_a_rule_for_some_packages_comes_before_one_for_all() -> None:
     assert not verdict(("AGPL-3.0-only",), *rules).refused
 
 
-def test_an_allowed_package_passes_whatever_its_licence_is() -> None:
+def test_an_allow_rule_overrides_a_license_rule() -> None:
     allowed = release_rules.build_rule("allow", "pine", None, None, NOW)
     assert not verdict(("AGPL-3.0-only",), rule("deny AGPL-*"), allowed).refused
 
@@ -121,7 +121,7 @@ def test_an_allowed_package_passes_whatever_its_licence_is() -> None:
         ("deny LicenseRef-*", "deny LicenseRef-*"),
     ],
 )
-def test_a_rule_names_the_licence_as_spdx_does(given: str, kept: str) -> None:
+def test_a_license_rule_is_normalized_to_spdx(given: str, kept: str) -> None:
     assert rule(given).value == kept
 
 

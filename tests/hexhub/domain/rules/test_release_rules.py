@@ -1,4 +1,4 @@
-"""Rules of the mirror: which of them decides, and that what is not known counts against a release."""
+"""Rule precedence, and failing closed when release data is missing."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def refused(*rules: Rule, of: wire.RegistryPackage | None = None, version: str =
     return evaluation.verdict(RuleSet(rules), "pine", version, of or package(), NOW).refused
 
 
-def test_without_rules_everything_passes() -> None:
+def test_an_empty_rule_set_blocks_nothing() -> None:
     assert not evaluation.verdict(RuleSet(()), "pine", "1.0.0", None, NOW).refused
 
 
@@ -76,7 +76,7 @@ def test_without_rules_everything_passes() -> None:
         (["allow pine"], False),
     ],
 )
-def test_the_most_particular_of_allow_and_deny_decides(rules: list[str], is_refused: bool) -> None:
+def test_the_most_specific_allow_or_deny_rule_wins(rules: list[str], is_refused: bool) -> None:
     made = [rule(text) for text in rules]
     assert refused(*made) is is_refused
     assert refused(*reversed(made)) is is_refused
@@ -101,33 +101,33 @@ def test_the_most_particular_of_allow_and_deny_decides(rules: list[str], is_refu
         ([rule("cooldown oak*", "7d")], package(age=YOUNG), False),
     ],
 )
-def test_age_retirement_and_advisories(
+def test_cooldown_retirement_and_advisory_rules_block_matching_releases(
     rules: list[Rule], of: wire.RegistryPackage, is_refused: bool
 ) -> None:
     assert refused(*rules, of=of) is is_refused
 
 
 @pytest.mark.parametrize("automatic", [COOLDOWN, RETIRED, ADVISORY], ids=lambda each: each.kind)
-def test_a_release_of_which_nothing_is_known_is_refused(automatic: Rule) -> None:
+def test_a_release_without_registry_data_is_blocked(automatic: Rule) -> None:
     rules = RuleSet([automatic])
     assert rules.needs_facts
     assert evaluation.verdict(rules, "pine", "1.0.0", None, NOW).refused
     assert evaluation.verdict(rules, "pine", "9.9.9", package(), NOW).refused
 
 
-def test_an_allow_that_decides_lifts_the_other_rules() -> None:
+def test_a_matching_allow_rule_overrides_a_cooldown() -> None:
     young = package(age=YOUNG)
     assert refused(COOLDOWN, of=young)
     assert not refused(COOLDOWN, rule("allow pine == 1.0.0"), of=young)
     assert refused(COOLDOWN, rule("allow pine == 2.0.0"), of=young)
 
 
-def test_a_rule_of_a_kind_that_is_not_known_refuses() -> None:
+def test_an_unknown_rule_kind_blocks_the_release() -> None:
     unknown = Rule(repository="hexpm", id="later *", kind="later", created_at=NOW)
     assert refused(unknown)
 
 
-def test_a_cooldown_says_when_it_ends() -> None:
+def test_a_cooldown_verdict_includes_its_expiry() -> None:
     verdict = evaluation.verdict(RuleSet([COOLDOWN]), "pine", "1.0.0", package(age=YOUNG), NOW)
     assert verdict.until == NOW + timedelta(days=5)
 
@@ -149,14 +149,14 @@ def test_longest_cooldown_does_not_overflow() -> None:
         ("forbid", "pine", None, None),
     ],
 )
-def test_what_is_no_rule_is_refused(
+def test_an_invalid_rule_is_rejected(
     kind: str, pattern: str, requirement: str | None, value: str | None
 ) -> None:
     with pytest.raises(Invalid):
         release_rules.build_rule(kind, pattern, requirement, value, NOW)
 
 
-def test_lists_lose_what_is_denied_and_keep_their_positions_right() -> None:
+def test_filtered_lists_omit_denied_releases_and_adjust_their_indexes() -> None:
     entries = {
         "oak": wire.versions_chunk(wire.VersionsEntry("oak", ("1.0.0",))),
         "pine": wire.versions_chunk(

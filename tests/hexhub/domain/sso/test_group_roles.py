@@ -1,4 +1,4 @@
-"""Memberships and rights that come from groups, beside those that were given by hand."""
+"""Roles from SSO groups, and their interaction with manually assigned roles."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def rows(hub, record):
         return list(view.scan(record))
 
 
-async def test_a_group_gives_a_membership_and_takes_it_away(acme):
+async def test_a_mapped_group_grants_and_revokes_membership(acme):
     assert await apply(acme, "developers", "others") == []
     assert role(acme) == "write"
     await apply(acme, "developers", "leads")
@@ -78,7 +78,7 @@ async def test_a_group_gives_a_membership_and_takes_it_away(acme):
     ]
 
 
-async def test_the_higher_role_counts_and_each_ends_alone(acme):
+async def test_the_higher_of_the_manual_and_group_roles_applies(acme):
     await change(acme, organizations.add_member, "acme", "nils", "read")
     await apply(acme, "developers")
     assert role(acme) == "write"
@@ -93,7 +93,7 @@ async def test_the_higher_role_counts_and_each_ends_alone(acme):
     assert role(acme) is None
 
 
-async def test_a_membership_by_a_group_cannot_be_edited_by_hand(acme):
+async def test_a_group_membership_cannot_be_edited_manually(acme):
     await apply(acme, "developers")
     with pytest.raises(InvalidAsText, match="comes from a group"):
         await change(acme, organizations.set_role, "acme", "nils", "admin")
@@ -105,7 +105,7 @@ async def test_a_membership_by_a_group_cannot_be_edited_by_hand(acme):
         await change(acme, organizations.add_member, "acme", "nils", "read")
 
 
-async def test_what_one_source_lacks_another_may_still_say(acme):
+async def test_oidc_and_scim_groups_grant_roles_independently(acme):
     await apply(acme, "developers")
     await apply(acme, "leads", source=SCIM)
     assert role(acme) == "admin"
@@ -116,7 +116,7 @@ async def test_what_one_source_lacks_another_may_still_say(acme):
     assert rows(acme, UserGroups) == []
 
 
-async def test_keys_are_refused_at_once_and_work_again_within_a_week(acme):
+async def test_keys_lose_access_with_the_group_and_regain_it_within_a_week(acme):
     await apply(acme, "developers")
     key = await acme.key("nils", "repository:acme")
     assert (await key.get("/repos/acme/names")).status == 200
@@ -135,7 +135,7 @@ async def test_keys_are_refused_at_once_and_work_again_within_a_week(acme):
     assert (await key.get("/api/users/me")).value["message"] == "API key revoked"
 
 
-async def test_who_is_removed_by_hand_after_the_group_ended_loses_the_keys(acme):
+async def test_manually_removing_a_former_group_member_revokes_key_access_permanently(acme):
     await apply(acme, "developers")
     key = await acme.key("nils", "repository:acme")
     await apply(acme)
@@ -145,7 +145,7 @@ async def test_who_is_removed_by_hand_after_the_group_ended_loses_the_keys(acme)
     assert (await key.get("/repos/acme/names")).status == 404
 
 
-async def test_a_group_makes_administrators_of_the_hub(acme):
+async def test_a_mapped_group_grants_the_hub_administrator_role(acme):
     def admin(name="nils"):
         with acme.hub.store.view() as view:
             return users.find(view, name).admin
@@ -166,7 +166,7 @@ async def test_a_group_makes_administrators_of_the_hub(acme):
     assert not admin()
 
 
-async def test_a_mapping_that_ends_takes_what_it_gave(acme):
+async def test_removing_a_mapping_revokes_its_roles(acme):
     await apply(acme, "developers")
     await change(acme, group_roles.remove, "developers", None)
     with acme.hub.store.view() as view:
@@ -178,7 +178,7 @@ async def test_a_mapping_that_ends_takes_what_it_gave(acme):
         await change(acme, group_roles.remove, "developers", None)
 
 
-async def test_seats_bound_groups_too(acme):
+async def test_the_seat_limit_applies_to_group_memberships(acme):
     await change(acme, organizations.set_seats, "acme", 1)
     assert await apply(acme, "developers") == ["acme"]
     assert role(acme) is None
@@ -187,7 +187,7 @@ async def test_seats_bound_groups_too(acme):
     assert role(acme) == "write"
 
 
-async def test_a_node_that_knows_no_groups_changes_a_role_by_hand(acme):
+async def test_a_role_written_by_an_older_node_counts_as_manual(acme):
     def write(tx, role):
         tx.put(Membership(organization="acme", username="nils", role=role))
 
@@ -222,19 +222,19 @@ async def test_a_node_that_knows_no_groups_changes_a_role_by_hand(acme):
         ("a", HUB, "read", "role"),
     ],
 )
-async def test_a_mapping_says_what_is_wrong_with_it(acme, group, organization, role, field):
+async def test_an_invalid_mapping_names_the_invalid_field(acme, group, organization, role, field):
     with pytest.raises(Invalid) as refused:
         await given(acme, group, organization, role)
     assert list(refused.value.errors) == [field]
 
 
-async def test_odd_names_of_groups_are_no_obstacle(acme):
+async def test_invalid_group_names_are_ignored(acme):
     await apply(acme, " developers ", "", "\0", "\ud800", "x" * 5000, "Développeurs/équipe 1")
     assert role(acme) == "write"
     assert rows(acme, UserGroups)[0].groups == ("Développeurs/équipe 1", "developers")
 
 
-async def test_nothing_of_groups_outlives_account_and_organization(acme):
+async def test_group_rows_are_deleted_with_their_account_or_organization(acme):
     await acme.user("olga")
     await apply(acme, "developers")
     await apply(acme, "developers", name="olga")

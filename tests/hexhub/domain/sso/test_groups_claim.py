@@ -1,4 +1,4 @@
-"""Reading the groups claim, whatever a provider puts there."""
+"""Parsing valid, missing and malformed groups claims."""
 
 from __future__ import annotations
 
@@ -18,30 +18,30 @@ from hexhub.domain.sso.groups_claim import Groups, interpret_missing, read
         ({"groups": ["x"] * 2000}, "groups", ("x",) * 2000),
     ],
 )
-def test_names_are_found(claims, claim, names):
+def test_group_names_are_read_from_the_claim(claims, claim, names):
     assert read(claims, claim) == Groups(names)
 
 
 @pytest.mark.parametrize("claims", [{}, {"groups": None}, {"roles": ["dev"]}])
-def test_a_missing_claim_is_no_empty_list(claims):
+def test_a_missing_claim_differs_from_an_empty_list(claims):
     assert read(claims, "groups") is None
 
 
 @pytest.mark.parametrize("value", [7, True, {"dev": 1}, ["dev", None], [["dev"]], ["x"] * 2001])
-def test_what_is_no_list_of_names_says_nothing(value):
+def test_a_malformed_claim_leaves_the_groups_unknown(value):
     found = read({"groups": value}, "groups")
     assert found.names is None
     assert "the claim groups" in found.why
 
 
 @pytest.mark.parametrize("mark", [{"hasgroups": True}, {"_claim_names": {"groups": "src1"}}])
-def test_too_many_groups_are_never_none(mark):
+def test_a_group_overage_is_never_treated_as_no_groups(mark):
     found = interpret_missing(mark, "groups", answered=True, means_none=True)
     assert found.names is None
     assert "too many groups" in found.why
 
 
-def test_only_a_provider_that_answered_may_mean_none():
+def test_a_missing_claim_means_no_groups_only_after_a_provider_response():
     assert interpret_missing({}, "groups", answered=True, means_none=True) == Groups(())
     assert interpret_missing({}, "groups", answered=False, means_none=True).names is None
     assert (

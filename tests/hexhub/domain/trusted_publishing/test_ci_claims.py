@@ -1,4 +1,4 @@
-"""Which CI job may publish: claims as GitHub, GitLab and Forgejo document them."""
+"""Matching CI claims from GitHub, GitLab and Forgejo against trusted publishers."""
 
 from __future__ import annotations
 
@@ -81,12 +81,12 @@ def github(**changes):
         ),
     ],
 )
-def test_github(expected, claims, why):
+def test_github_claims_are_matched_against_the_publisher(expected, claims, why):
     found = ci_claims.mismatch_reason("github", expected, claims)
     assert found is None if why is None else why in found
 
 
-def test_a_workflow_of_another_repository_is_another_workflow():
+def test_a_workflow_from_another_repository_does_not_match():
     claims = github(workflow_ref="evil/core/.github/workflows/publish.yml@refs/heads/main")
     assert ci_claims.mismatch_reason(
         "github", ExpectedClaims({"repository": "acme/core"}, "publish.yml"), claims
@@ -119,19 +119,19 @@ def test_a_workflow_of_another_repository_is_another_workflow():
         ),
     ],
 )
-def test_gitlab(expected, changes, why):
+def test_gitlab_claims_are_matched_against_the_publisher(expected, changes, why):
     found = ci_claims.mismatch_reason("gitlab", expected, GITLAB | changes)
     assert found is None if why is None else why in found
 
 
-def test_a_generic_issuer_is_compared_word_for_word():
+def test_generic_issuer_claims_must_match_exactly():
     expected = ExpectedClaims({"pipeline": "Release"})
     assert ci_claims.mismatch_reason("generic", expected, {"pipeline": "Release"}) is None
     assert ci_claims.mismatch_reason("generic", expected, {"pipeline": "release"})
     assert ci_claims.mismatch_reason("generic", expected, {})
 
 
-def test_what_is_known_of_a_job():
+def test_job_details_are_parsed_from_github_and_gitlab_claims():
     found = ci_claims.parse_job("github", GITHUB)
     assert found.workflow == ".github/workflows/publish.yml"
     assert (found.repository, found.commit, found.run) == ("acme/core", "3f2c1a9", "1827")

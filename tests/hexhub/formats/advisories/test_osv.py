@@ -41,7 +41,7 @@ def advisory(**changed: Any) -> dict[str, Any]:
     } | changed
 
 
-def test_an_advisory_is_read() -> None:
+def test_an_osv_record_is_parsed() -> None:
     entry = osv.read(advisory())
 
     assert entry.summary == "Acorns explode"
@@ -53,13 +53,13 @@ def test_an_advisory_is_read() -> None:
     assert entry.withdrawn_at is None
 
 
-def test_a_package_of_an_organization_is_told_by_its_purl() -> None:
+def test_the_purl_identifies_an_organization_package() -> None:
     package = {"ecosystem": "Hex", "name": "forest/acorn", "purl": "pkg:hex/forest/acorn"}
     (about,) = osv.read(advisory(affected=[{"package": package}])).affected
     assert (about.repository, about.package) == ("forest", "acorn")
 
 
-def test_the_newest_kind_of_score_wins_and_words_do_without() -> None:
+def test_severity_prefers_the_newest_cvss_and_falls_back_to_the_label() -> None:
     both = [{"type": "CVSS_V3", "score": HIGH}, {"type": "CVSS_V4", "score": V4}]
     assert osv.read(advisory(severity=both)).vector == V4
     words = osv.read(advisory(severity=[], database_specific={"severity": "MODERATE"}))
@@ -75,7 +75,7 @@ def test_the_highest_of_several_ratings_applies():
     assert osv.read(labeled).rating == "critical"
 
 
-def test_ranges_open_and_close_in_order() -> None:
+def test_range_events_are_parsed_into_version_ranges() -> None:
     events = [
         {"introduced": "1.0.0"},
         {"last_affected": "1.3.0"},
@@ -91,7 +91,7 @@ def test_ranges_open_and_close_in_order() -> None:
     "changed",
     [{"id": None}, {"id": "a b"}, {"modified": None}, {"modified": "soon"}, {"withdrawn": 7}],
 )
-def test_what_cannot_be_kept_is_refused(changed: dict[str, Any]) -> None:
+def test_an_invalid_advisory_is_rejected(changed: dict[str, Any]) -> None:
     with pytest.raises(Malformed):
         osv.read(advisory(**changed))
 
@@ -112,11 +112,11 @@ def test_wrong_types_are_refused_or_left_out(field: str, value: object) -> None:
 
 
 @given(vector=st.text() | st.just(HIGH).map(lambda text: text[:-1]))
-def test_a_broken_vector_has_no_score(vector: str) -> None:
+def test_an_invalid_cvss_vector_has_no_score(vector: str) -> None:
     assert cvss_score.score(vector) is None
 
 
-def test_scores_have_words() -> None:
+def test_cvss_scores_map_to_severity_ratings() -> None:
     words = [cvss_score.rating(value) for value in (0.0, 0.1, 4.0, 7.0, 9.0)]
     assert words == ["none", "low", "medium", "high", "critical"]
 

@@ -1,4 +1,4 @@
-"""The schema of files of the set-up: it is that of the types, and lets pass what they read."""
+"""The JSON Schema of hub.yaml agrees with its parser."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def fits(text: str) -> bool:
     )
 
 
-async def test_the_hub_and_the_repository_have_the_same(hub: TestHub) -> None:
+async def test_the_served_schema_equals_the_committed_file(hub: TestHub) -> None:
     served = await hub.nobody.get("/api/schema/hub.json")
     made = ".venv/bin/python -c \"from hexhub.formats.configuration import hub_config_schema; print(hub_config_schema.text(), end='')\""
     assert served.body.decode() == FILE.read_text("utf-8"), f"run {made} > {FILE.relative_to(ROOT)}"
@@ -49,7 +49,7 @@ async def test_the_hub_and_the_repository_have_the_same(hub: TestHub) -> None:
         "hooks: {a: {url: 'https://x.example', active: yes}}",
     ],
 )
-def test_what_is_read_fits(text: str) -> None:
+def test_the_schema_accepts_files_that_the_parser_accepts(text: str) -> None:
     hub_config_file.read(text)
     assert fits(text)
 
@@ -63,13 +63,13 @@ def test_what_is_read_fits(text: str) -> None:
         "issuers: {x: {url: 'https://x.example'}}",
     ],
 )
-def test_what_is_refused_does_not_fit(text: str) -> None:
+def test_the_schema_rejects_files_that_the_parser_rejects(text: str) -> None:
     with pytest.raises(Malformed):
         hub_config_file.read(text)
     assert not fits(text)
 
 
-def test_the_words_that_editors_offer_are_those_that_count() -> None:
+def test_schema_enums_match_the_domain_values() -> None:
     def words(type_: Any) -> tuple[str, ...]:
         return tuple(get_args(type_)[1].extra_json_schema["enum"])
 

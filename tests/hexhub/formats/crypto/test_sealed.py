@@ -1,4 +1,4 @@
-"""Wrapped values open with their secret and purpose alone, in every version that ever was."""
+"""Encrypted values of every version require their secret and purpose."""
 
 from __future__ import annotations
 
@@ -26,6 +26,6 @@ def test_a_new_version_is_written_once_every_member_reads_it(
 
 
 @pytest.mark.parametrize("wrapped", [b"", b"\x00", b"\x01", b"\x01" + NONCE])
-def test_what_is_no_wrapped_value_is_refused(wrapped: bytes) -> None:
+def test_a_malformed_encrypted_value_is_rejected(wrapped: bytes) -> None:
     with pytest.raises(Malformed):
         sealed.unwrap(b"root", "a purpose", wrapped)

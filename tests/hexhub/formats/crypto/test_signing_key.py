@@ -87,7 +87,7 @@ def test_an_encrypted_key_is_refused_with_a_hint() -> None:
         load_private_key(pem)
 
 
-def test_a_public_key_is_no_private_key() -> None:
+def test_public_and_private_pem_keys_are_not_interchangeable() -> None:
     with pytest.raises(Malformed, match="not a PEM private key"):
         load_private_key(read("registry/public_key_spki.pem"))
     with pytest.raises(Malformed, match="not a PEM public key"):

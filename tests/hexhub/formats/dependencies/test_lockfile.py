@@ -53,7 +53,7 @@ gleam_stdlib = {{ version = ">= 0.34.0 and < 2.0.0" }}
 """
 
 
-def test_mix() -> None:
+def test_a_mix_lock_is_parsed() -> None:
     lock = lockfile.parse("mix.lock", MIX)
     assert lock.releases == (
         LockedRelease("jason", "1.4.1", "hexpm", B, ("decimal",)),
@@ -64,7 +64,7 @@ def test_mix() -> None:
     assert lock.other == ("patched (git)",)
 
 
-def test_rebar3() -> None:
+def test_a_rebar3_lock_is_parsed() -> None:
     lock = lockfile.parse("rebar.lock", REBAR)
     assert lock.releases == (
         LockedRelease("bough", "1.1.0", "hexpm", B),
@@ -73,7 +73,7 @@ def test_rebar3() -> None:
     assert lock.other == ("patched (git)",)
 
 
-def test_gleam() -> None:
+def test_a_gleam_manifest_is_parsed() -> None:
     lock = lockfile.parse("manifest.toml", GLEAM)
     assert lock.releases == (LockedRelease("gleam_stdlib", "0.40.0", "hexpm", B, ()),)
     assert lock.other == ("local (local)",)
@@ -107,7 +107,9 @@ def test_mix_is_read_by_its_terms_and_not_by_its_lines() -> None:
 @pytest.mark.parametrize(
     "encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
 )
-def test_the_encoding_makes_no_difference(name: str, text: str, encoding: str) -> None:
+def test_lock_files_parse_alike_in_every_encoding_and_line_ending(
+    name: str, text: str, encoding: str
+) -> None:
     for lines in (text, text.replace("\n", "\r\n"), text.replace("\n", "\r")):
         assert lockfile.read(name, lines.encode(encoding)) == lockfile.parse(name, text)
 
@@ -132,7 +134,7 @@ def test_the_encoding_makes_no_difference(name: str, text: str, encoding: str) -
         ("mix.lock", b"%{} => 1", "not a map"),
     ],
 )
-def test_what_is_wrong_with_a_file_is_said(name: str, data: bytes, said: str) -> None:
+def test_an_invalid_lock_file_error_states_the_cause(name: str, data: bytes, said: str) -> None:
     with pytest.raises(Malformed, match=re.escape(said)):
         lockfile.read(name, data)
 
@@ -203,7 +205,7 @@ def test_mutated_files_are_parsed_or_rejected():
 
 
 @pytest.mark.parametrize("text", ["", "\n", "%{\n}\n", "%{}\n", "[].\n"])
-def test_a_project_without_dependencies_needs_nothing(text: str) -> None:
+def test_an_empty_lock_file_has_no_releases(text: str) -> None:
     assert lockfile.parse("some.lock", text).releases == ()
 
 
@@ -219,13 +221,13 @@ def test_a_project_without_dependencies_needs_nothing(text: str) -> None:
         ("mix.lock", "%{" + " " * lockfile.SIZE_MAX),
     ],
 )
-def test_what_is_no_lock_file_is_malformed(name: str, text: str) -> None:
+def test_text_that_is_not_a_lock_file_is_malformed(name: str, text: str) -> None:
     with pytest.raises(Malformed):
         lockfile.parse(name, text)
 
 
 @given(st.sampled_from(["mix.lock", "manifest.toml"]), st.text(max_size=200))
-def test_no_text_makes_it_fail_in_an_unforeseen_way(name: str, text: str) -> None:
+def test_arbitrary_text_is_parsed_or_malformed(name: str, text: str) -> None:
     for prefix in ("", "%{\n", "["):
         try:
             lockfile.parse(name, prefix + text)

@@ -59,7 +59,7 @@ def test_hexpm_organization_is_a_namespace():
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_round_trip(seed):
+def test_package_urls_round_trip(seed):
     draw = random.Random(seed)
 
     def word(alphabet):

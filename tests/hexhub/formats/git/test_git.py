@@ -34,7 +34,7 @@ def ids(archive):
     return [id for id, _ in git_objects.pack_entries(archive)][-2:]
 
 
-def test_ids_never_change():
+def test_git_object_ids_are_stable():
     """Lock files pin these IDs. If this test fails, fix the code and keep the values."""
     archive = tarball("core", "1.0.0", FILES, modes={"a0": 0o700, "a.b": 0o655}, links={"l": "a0"})
     assert [ids(GOLDEN)[1], ids(archive)[0]] == [

@@ -1,4 +1,4 @@
-"""What people write for a licence, and what it means."""
+"""Parsing and normalizing license expressions."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ from hexhub.formats.licenses.license_terms import Terms, read
         pytest.param("MIT OR " * 100_000, "unknown", id="too long"),
     ],
 )
-def test_a_text_is_read_as_what_it_means(text: str, means: str) -> None:
+def test_license_text_is_normalized_to_an_expression(text: str, means: str) -> None:
     assert str(read(text)) == means
 
 
@@ -99,7 +99,7 @@ def test_random_expressions_round_trip():
         assert read(str(terms)) == terms
 
 
-def test_a_choice_is_no_conjunction() -> None:
+def test_or_and_and_expressions_are_distinguished() -> None:
     assert read("MIT OR ISC") == Terms(parts=(Terms("MIT"), Terms("ISC")), choice=True)
     assert not read("MIT AND ISC").choice
     assert license_names.identify("MIT OR ISC") is None

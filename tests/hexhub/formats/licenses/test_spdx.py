@@ -17,7 +17,7 @@ from hexhub.formats.licenses.spdx import is_license
         *("LicenseRef-Odd.Value-1", "LicenseRef-proprietary"),
     ],
 )
-def test_a_license_id_is_one(text: str) -> None:
+def test_valid_license_ids_are_recognized(text: str) -> None:
     assert is_license(text)
 
 
@@ -36,5 +36,5 @@ def test_a_license_id_is_one(text: str) -> None:
         ),
     ],
 )
-def test_any_other_text_is_none(text: str) -> None:
+def test_invalid_license_ids_are_rejected(text: str) -> None:
     assert not is_license(text)

@@ -1,4 +1,4 @@
-"""Whose address a request comes from."""
+"""Client IP addresses behind proxies, and the parsing of rate limits."""
 
 from __future__ import annotations
 
@@ -29,25 +29,27 @@ PROXIES = (ip_network("10.0.0.0/8"), ip_network("2001:db8::/32"))
         ("", ["192.0.2.7"], ""),
     ],
 )
-def test_the_last_address_that_is_no_proxy_counts(
+def test_the_client_ip_is_the_last_untrusted_forwarded_address(
     peer: str, forwarded: list[str], expected: str
 ) -> None:
     assert ip_addresses.client_ip(peer, forwarded, PROXIES) == expected
 
 
 @given(peer=st.text(), forwarded=st.lists(st.text()))
-def test_whatever_is_written_there_is_answered(peer: str, forwarded: list[str]) -> None:
+def test_any_forwarded_header_is_tolerated_and_ignored_from_untrusted_peers(
+    peer: str, forwarded: list[str]
+) -> None:
     assert isinstance(ip_addresses.client_ip(peer, forwarded, PROXIES), str)
     assert ip_addresses.client_ip("192.0.2.1", forwarded, PROXIES) == "192.0.2.1"
 
 
-def test_limits_are_read_by_kind_of_caller() -> None:
+def test_rate_limits_are_parsed_per_caller_kind() -> None:
     assert rate_limits.parse("true") == rate_limits.RateLimits()
     assert not rate_limits.parse("false")
     assert rate_limits.parse("ip=7, user=8") == rate_limits.RateLimits(ip=7, user=8)
 
 
-def test_limits_are_read_by_group_of_routes() -> None:
+def test_rate_limits_are_parsed_per_route_group() -> None:
     limits = rate_limits.parse("auth.ip=20 ip=7 publish.user=60 auth.ip=21")
 
     assert (limits.ip, limits.user) == (7, 500)
@@ -74,6 +76,6 @@ def test_limits_are_read_by_group_of_routes() -> None:
         ".ip=3",
     ],
 )
-def test_other_limits_are_refused(text: str) -> None:
+def test_invalid_rate_limits_are_rejected(text: str) -> None:
     with pytest.raises(Malformed):
         rate_limits.parse(text)

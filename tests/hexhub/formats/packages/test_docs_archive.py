@@ -38,7 +38,7 @@ def test_an_archive_gets_the_recommended_verdict(case: dict[str, Any]) -> None:
     }
 
 
-def test_the_stricter_cases_exist() -> None:
+def test_every_stricter_case_names_a_golden_archive() -> None:
     assert {case["file"] for case in CASES} >= STRICTER
 
 
@@ -66,12 +66,12 @@ def test_the_stricter_cases_exist() -> None:
         ),
     ],
 )
-def test_an_archive_is_refused_in_the_words_of_the_specification(data: bytes, text: str) -> None:
+def test_an_invalid_archive_has_the_specified_error_message(data: bytes, text: str) -> None:
     with pytest.raises(Malformed) as caught:
         check(data)
     assert str(caught.value) == text
 
 
-def test_names_that_only_look_like_versions_are_pages() -> None:
+def test_paths_that_only_resemble_versions_are_accepted() -> None:
     parts = file("1.0/x") + file("v1.0.0/x") + file("01.0.0") + file("sub/1.0.0/x")
     assert len(check(docs(parts)).files) == 5

@@ -1,4 +1,4 @@
-"""The tar reader and the rules for paths and links, met through documentation archives."""
+"""The tar reader and its path and link validation, tested through documentation archives."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def refused(*parts: bytes) -> str:
     return str(caught.value)
 
 
-def test_every_dialect_of_a_name_is_read() -> None:
+def test_file_names_are_read_from_every_tar_dialect() -> None:
     found = entries(
         file("plain"),
         header("old", magic=bytes(8)),
@@ -100,7 +100,7 @@ def test_every_dialect_of_a_name_is_read() -> None:
         *("-rf", "nul", "a\nb", "~", "$HOME", "x/..y/z", "a\\b..\\c"),
     ],
 )
-def test_a_strange_name_is_legal(name: str) -> None:
+def test_unusual_file_names_are_accepted(name: str) -> None:
     assert [entry.path for entry in entries(file(name, b"x"))] == [name]
 
 
@@ -134,7 +134,7 @@ def test_an_unsafe_path_is_refused_however_it_is_written(name: str) -> None:
         assert refused(file(name)).startswith("unsafe path")
 
 
-def test_a_path_has_a_length() -> None:
+def test_an_overlong_path_is_rejected() -> None:
     name = "/".join(["n" * 200] * 20)
     assert entries(extended(record("path", name)) + header("x"))[0].path == name
     assert "unsafe path" in refused(extended(record("path", name + "n" * 200)) + header("x"))
@@ -184,7 +184,7 @@ def test_setuid_setgid_and_sticky_bits_are_refused(bits: int) -> None:
         pytest.param([file("É/b"), symlink("e\u0301", "b")], id="below a link in another form"),
     ],
 )
-def test_entries_that_stand_in_each_others_way_are_refused(parts: list[bytes]) -> None:
+def test_conflicting_entries_are_rejected(parts: list[bytes]) -> None:
     assert refused(*parts)
 
 
@@ -198,7 +198,7 @@ def test_entries_that_stand_in_each_others_way_are_refused(parts: list[bytes]) -
         *(("a/l", target) for target in ("..", "../x", "../a/x", "./../x", "b/../../x", "../l2")),
     ],
 )
-def test_a_link_that_stays_inside_is_kept(path: str, target: str) -> None:
+def test_a_symlink_within_the_archive_is_accepted(path: str, target: str) -> None:
     found = entries(file("a/x"), file("x"), symlink("l2", "x"), symlink(path, target))
     assert found[-1] == ArchiveEntry(path, "symlink", 0, 0o777, target)
 
@@ -215,7 +215,7 @@ def test_a_link_that_stays_inside_is_kept(path: str, target: str) -> None:
         ("l", "/".join(["a"] * 101)),
     ],
 )
-def test_a_link_that_leaves_or_passes_another_is_refused(path: str, target: str) -> None:
+def test_an_escaping_or_chained_symlink_is_rejected(path: str, target: str) -> None:
     link = extended(record("linkpath", target) if target else b"") + header(path, flag=b"2")
     assert refused(file("a/x"), symlink("d", "a"), link).startswith(("unsafe symlink", "a long"))
 
@@ -306,7 +306,7 @@ def test_a_gzip_stream_cut_or_changed_anywhere_is_refused() -> None:
             docs_archive.check(bytes(changed))
 
 
-def test_data_comes_in_pieces_whatever_the_pieces_of_the_tar() -> None:
+def test_tar_contents_are_independent_of_the_chunk_size() -> None:
     files = {"a": b"", "b": b"b" * 511, "c": b"c" * 512, "d": b"d" * 1300}
     tar = b"".join(file(name, data) for name, data in files.items()) + END
     for size in (1, 7, 512, 513, 10_000):
@@ -316,7 +316,7 @@ def test_data_comes_in_pieces_whatever_the_pieces_of_the_tar() -> None:
         assert [head.name for head, _ in read_tar(pieces)] == list(files)  # data left unread
 
 
-def test_data_read_in_part_is_passed_over() -> None:
+def test_the_unread_remainder_of_an_entry_is_skipped() -> None:
     tar = file("a", b"x" * 2000) + file("b", b"y") + END
     names = []
     for head, data in read_tar([tar[:600], tar[600:]]):
@@ -363,7 +363,9 @@ BOMBS = {
 
 @pytest.mark.parametrize("name", BOMBS)
 @pytest.mark.release
-def test_a_bomb_is_refused_in_little_memory(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_decompression_bomb_is_rejected_with_bounded_memory(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(file_tree, "ENTRIES_MAX", 10_000)  # for the time that this test takes
     parts, why = BOMBS[name]
     archive = gzip(parts)
@@ -387,7 +389,7 @@ def test_the_largest_archive_is_read_in_little_memory() -> None:
     assert peak < 2**20
 
 
-def test_a_tree_knows_its_files_and_directories() -> None:
+def test_the_tree_contains_its_files_and_implied_directories() -> None:
     tree = FileTree()
     for _ in tree.read([file("a/b/c") + directory("d/") + END]):
         pass

@@ -1,4 +1,4 @@
-"""Package tarballs: every golden file, and what a publisher may not send."""
+"""Parsing golden and invalid package tarballs."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def refused(data: bytes) -> str:
 
 
 @pytest.mark.parametrize("case", GOOD, ids=lambda case: case["file"])
-def test_a_good_tarball_is_read_to_what_the_real_library_says(case: dict[str, Any]) -> None:
+def test_a_valid_tarball_parses_like_hex_core(case: dict[str, Any]) -> None:
     tarball = read(golden(f"good/{case['file']}"))
     assert (tarball.name, tarball.version, tarball.size) == (
         case["name"],
@@ -133,23 +133,23 @@ def test_an_odd_tarball_is_accepted_only_when_recommended(case: dict[str, Any]) 
         ("contents_gz_trailing_garbage", "inner tarball error, bytes after the gzip member"),
     ],
 )
-def test_an_error_says_what_is_wrong(name: str, text: str) -> None:
+def test_an_invalid_tarball_error_states_the_cause(name: str, text: str) -> None:
     assert refused(golden(f"bad/{name}.tar")).startswith(text)
 
 
-def test_what_mix_builds_of_a_trailing_backslash_is_refused_with_a_hint() -> None:
+def test_metadata_with_a_trailing_backslash_is_rejected_with_a_hint() -> None:
     text = refused(golden("bad/built_by_mix_but_unreadable.tar"))
     assert text.startswith("error reading package metadata: illegal ")
     assert "end in a backslash" in text
 
 
-def test_a_tarball_has_a_size() -> None:
+def test_an_oversized_tarball_is_rejected() -> None:
     data = package()
     assert refused(data + bytes(TARBALL_SIZE_MAX + 1 - len(data))) == "too big"
     assert read(data + bytes(TARBALL_SIZE_MAX - len(data))).size == TARBALL_SIZE_MAX
 
 
-def test_metadata_has_a_size() -> None:
+def test_oversized_metadata_is_rejected() -> None:
     blanks = b" " * (METADATA_SIZE_MAX - len(METADATA))
     assert read(package(metadata=METADATA + blanks)).name == "demo"
     assert refused(package(metadata=METADATA + blanks + b" ")) == "file too big: metadata.config"
@@ -206,12 +206,12 @@ def test_metadata_that_could_not_be_stored_is_refused(pair: bytes, text: str) ->
 @pytest.mark.parametrize(
     "name", ["hex_metadata.config", "HEX_metadata.config", "hex_metadata.config/x"]
 )
-def test_the_name_that_clients_write_to_is_reserved(name: str) -> None:
+def test_a_reserved_top_level_file_name_is_rejected(name: str) -> None:
     assert "the name is reserved" in refused(package(file(name)))
     assert read(package(file(f"lib/{name}"))).files
 
 
-def test_oddities_that_are_no_reason_to_refuse_are_told() -> None:
+def test_file_list_mismatches_and_case_collisions_are_warnings() -> None:
     metadata = METADATA + b'{<<"files">>,[<<"lib">>,<<"lib/a.ex">>,<<"gone">>,<<"empty/">>]}.'
     tarball = read(
         package(
@@ -275,7 +275,7 @@ def said(reading: Callable[[bytes], Tarball], data: bytes) -> Tarball | str:
 
 
 @pytest.mark.parametrize("case", [*GOOD, *BAD, *LENIENT], ids=lambda case: case["file"])
-def test_a_quick_reading_says_the_same_or_nothing(case: dict[str, Any]) -> None:
+def test_the_small_tarball_reader_agrees_with_the_full_reader(case: dict[str, Any]) -> None:
     (path,) = GOLDEN.glob(f"*/{case['file']}")
     data = path.read_bytes()
     with contextlib.suppress(NotSmall):
@@ -294,7 +294,7 @@ def test_a_quick_reading_says_the_same_or_nothing(case: dict[str, Any]) -> None:
         (package(metadata=METADATA + b'{<<"a">>,[' + b"1," * 4000 + b"1]}.\n"), True),
     ],
 )
-def test_what_takes_longer_is_not_begun_quickly(data: bytes, long: bool) -> None:
+def test_the_small_tarball_reader_declines_expensive_input(data: bytes, long: bool) -> None:
     if long:
         with pytest.raises(NotSmall):
             read_small(data)
@@ -310,7 +310,7 @@ def test_any_bytes_are_malformed(data: bytes) -> None:
 
 
 @given(st.data())
-def test_a_changed_tarball_is_another_one_or_malformed(data: st.DataObject) -> None:
+def test_a_mutated_tarball_has_a_new_checksum_or_is_malformed(data: st.DataObject) -> None:
     original = golden("good/minimal-1.0.0.tar")
     changed = bytearray(original)
     for _ in range(data.draw(st.integers(1, 3))):

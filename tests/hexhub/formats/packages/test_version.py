@@ -1,4 +1,4 @@
-"""Versions and requirements: every golden cell, the order, and hostile texts."""
+"""Versions and requirements: golden cases, ordering and malformed input."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_a_version_text_is_read_as_elixir_reads_it(case: dict[str, Any]) -> None
 @pytest.mark.parametrize(
     "case", VERSIONS["requirements"], ids=lambda case: repr(case["requirement"])
 )
-def test_a_requirement_text_is_valid_when_elixir_says_so(case: dict[str, Any]) -> None:
+def test_requirement_validity_matches_elixir(case: dict[str, Any]) -> None:
     text = case["requirement"]
     if not case["valid"]:
         with pytest.raises(Malformed, match="invalid requirement"):
@@ -104,7 +104,7 @@ def test_the_latest_version_is_the_newest_stable_one_else_the_newest(case: dict[
     assert (stable is None) == all(version.pre for version in versions)
 
 
-def test_nothing_has_no_latest_version() -> None:
+def test_an_empty_list_has_no_latest_version() -> None:
     assert latest([]) is None
     assert latest_stable([]) is None
 
@@ -122,7 +122,7 @@ def test_a_requirement_that_elixir_refuses_is_malformed(text: str) -> None:
         Requirement.parse(text)
 
 
-def test_a_lone_exclamation_mark_means_all_others() -> None:
+def test_an_exclamation_mark_means_not_equal() -> None:
     requirement = Requirement.parse("! 1.0.0")
     assert not requirement.matches(Version.parse("1.0.0"))
     assert requirement.matches(Version.parse("1.0.1"))
@@ -136,7 +136,7 @@ def test_a_giant_version_is_refused_whole() -> None:
 
 
 @given(version_texts)
-def test_a_version_survives_its_text(text: str) -> None:
+def test_a_version_round_trips_through_text(text: str) -> None:
     assert str(Version.parse(text)) == text
 
 

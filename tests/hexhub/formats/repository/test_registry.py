@@ -1,4 +1,4 @@
-"""Registry resources: byte for byte what the real encoder makes, and hostile payloads."""
+"""Registry encoding matches hex_core byte for byte, and malformed payloads are rejected."""
 
 from __future__ import annotations
 
@@ -96,17 +96,13 @@ def payload_of(resource: dict[str, Any]) -> bytes:
 
 
 @pytest.mark.parametrize(("folder", "resource"), RESOURCES, ids=IDS)
-def test_a_resource_is_encoded_to_the_bytes_of_the_real_encoder(
-    folder: str, resource: dict[str, Any]
-) -> None:
+def test_encoding_matches_hex_core_byte_for_byte(folder: str, resource: dict[str, Any]) -> None:
     value = SPELLED[resource["message"]](resource["decoded"])
     assert ENCODE[resource["message"]](value) == payload_of(resource)
 
 
 @pytest.mark.parametrize(("folder", "resource"), RESOURCES, ids=IDS)
-def test_a_resource_is_decoded_to_the_values_of_the_real_decoder(
-    folder: str, resource: dict[str, Any]
-) -> None:
+def test_decoding_matches_hex_core(folder: str, resource: dict[str, Any]) -> None:
     payload = base64.b64decode(resource["payload_base64"])
     value = SPELLED[resource["message"]](resource["decoded"])
     assert DECODE[resource["message"]](payload) == value
@@ -139,7 +135,7 @@ WITHOUT_REQUIRED_FIELD = {"bad/release_without_version", "bad/dependency_without
 @pytest.mark.parametrize(
     "case", load("registry_rich/bad.json"), ids=lambda case: case["file"].removeprefix("bad/")
 )
-def test_an_odd_resource_gets_the_verdict_of_the_real_client(case: dict[str, Any]) -> None:
+def test_unusual_resources_are_accepted_or_rejected_like_hex_core(case: dict[str, Any]) -> None:
     body = read(f"registry_rich/{case['file']}")
 
     def accepted() -> RegistryPackage:
@@ -178,7 +174,7 @@ def test_any_body_is_unsealed_or_malformed(data: bytes) -> None:
 
 
 @given(st.integers(0, 1398), st.integers(1, 255))
-def test_a_changed_byte_never_passes_for_another_payload(position: int, change: int) -> None:
+def test_a_tampered_resource_never_yields_another_payload(position: int, change: int) -> None:
     body = bytearray(read("registry_rich/packages/rich"))
     position %= len(body)
     body[position] ^= change
@@ -262,12 +258,12 @@ versions_entries = st.lists(
 
 
 @given(packages)
-def test_a_package_survives_its_payload(package: RegistryPackage) -> None:
+def test_a_package_round_trips_through_protobuf(package: RegistryPackage) -> None:
     assert decode_package(encode_package(package)) == package
 
 
 @given(policies)
-def test_a_policy_survives_its_payload(policy: Policy) -> None:
+def test_a_policy_round_trips_through_protobuf(policy: Policy) -> None:
     assert decode_policy(encode_policy(policy)) == policy
 
 
@@ -287,13 +283,13 @@ def test_versions_are_joined_from_chunks(repository: str, entries: list[Versions
     assert (decoded.repository, list(decoded.packages)) == (repository, entries)
 
 
-def test_an_action_number_of_the_future_is_kept() -> None:
+def test_an_unknown_policy_action_is_preserved() -> None:
     rule = RepositoryPolicy("hexpm", None, (Override(99, "plug"), Override(-1, "jason")))
     policy = Policy("acme", "p00", 7, None, (rule,))
     assert decode_policy(encode_policy(policy)) == policy
 
 
-def test_an_optional_that_is_not_true_is_left_out_unless_given() -> None:
+def test_the_optional_flag_is_encoded_only_when_set() -> None:
     def size(optional: bool | None) -> int:
         dependency = Dependency("a", "1.0.0", optional)
         release = RegistryRelease("1.0.0", bytes(32), dependencies=(dependency,))
@@ -326,7 +322,7 @@ def test_a_time_that_does_not_exist_is_malformed(stamp: bytes) -> None:
         decode_names(payload)
 
 
-def test_a_time_of_another_zone_is_the_same_moment() -> None:
+def test_timestamps_encode_identically_in_any_time_zone() -> None:
     here = datetime(2026, 3, 1, 12, 0, 0, 250, tzinfo=timezone(timedelta(hours=5)))
     assert names_chunk(NamesEntry("a", here)) == names_chunk(NamesEntry("a", here.astimezone(UTC)))
 

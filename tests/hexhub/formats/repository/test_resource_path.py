@@ -1,4 +1,4 @@
-"""Repository paths: what each names, and what names nothing."""
+"""Parsing repository paths."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from hexhub.formats.repository.resource_path import Resource, parse
         ("policies/strict-prod", Resource("policies", "strict-prod")),
     ],
 )
-def test_a_path_names_its_resource(path: str, resource: Resource) -> None:
+def test_a_repository_path_parses_to_its_resource(path: str, resource: Resource) -> None:
     assert parse(path) == resource
     assert parse("/" + path) == resource
     assert resource.path == path
@@ -70,11 +70,11 @@ def test_a_path_names_its_resource(path: str, resource: Resource) -> None:
         *("packages/a\n", "packages/a\x00", "tarballs/a-1.0.0\n.tar", "packages/" + "a" * 256),
     ],
 )
-def test_any_other_path_names_nothing(path: str) -> None:
+def test_an_invalid_path_parses_to_none(path: str) -> None:
     assert parse(path) is None
 
 
 @given(st.text(max_size=60) | st.text("abt01-.+/ardsockglpi", max_size=40))
-def test_what_a_path_names_has_that_path(path: str) -> None:
+def test_a_parsed_path_round_trips(path: str) -> None:
     resource = parse(path)
     assert resource is None or resource.path == path.removeprefix("/")

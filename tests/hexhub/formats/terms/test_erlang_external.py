@@ -49,7 +49,7 @@ values: st.SearchStrategy[object] = st.recursive(
         ({"a": []}, b"\x83t\x00\x00\x00\x01m\x00\x00\x00\x01aj"),
     ],
 )
-def test_a_value_has_one_spelling(value: object, data: bytes) -> None:
+def test_values_have_a_canonical_encoding(value: object, data: bytes) -> None:
     assert encode(value) == data
     decoded = decode(data)
     assert decoded == value
@@ -130,12 +130,12 @@ def test_every_accepted_spelling_is_read(data: bytes, value: object) -> None:
         pytest.param(b"\x83t\x00\x00\x00\x01ja\x01", id="list key"),
     ],
 )
-def test_anything_else_is_malformed(data: bytes) -> None:
+def test_invalid_or_unsupported_terms_are_malformed(data: bytes) -> None:
     with pytest.raises(Malformed):
         decode(data)
 
 
-def test_nesting_has_a_bound() -> None:
+def test_nesting_depth_is_limited() -> None:
     def nested(depth: int) -> bytes:
         return b"\x83" + b"l\x00\x00\x00\x01" * depth + b"j" * (depth + 1)
 
@@ -145,7 +145,7 @@ def test_nesting_has_a_bound() -> None:
             decode(data)
 
 
-def test_the_number_of_terms_has_a_bound() -> None:
+def test_the_number_of_terms_is_limited() -> None:
     def listed(count: int) -> bytes:
         return b"\x83l" + struct.pack(">I", count) + b"j" * (count + 1)
 
@@ -172,7 +172,7 @@ def test_the_largest_integer_is_read() -> None:
 
 
 @given(values)
-def test_a_value_survives_its_term(value: object) -> None:
+def test_a_value_round_trips_through_the_term_format(value: object) -> None:
     decoded = decode(encode(value))
     assert decoded == value
     assert repr(decoded) == repr(value)  # tells 1 from True and 1.0
@@ -203,14 +203,14 @@ def test_a_mutated_term_is_a_value_or_malformed(value: object, data: st.DataObje
         (256**255, ValueError),
     ],
 )
-def test_a_value_without_a_term_is_a_mistake_of_the_caller(
+def test_encoding_an_unsupported_value_raises_an_error(
     value: object, error: type[Exception]
 ) -> None:
     with pytest.raises(error):
         encode(value)
 
 
-def test_an_endless_value_is_a_mistake_of_the_caller() -> None:
+def test_encoding_a_cyclic_value_raises_an_error() -> None:
     loop: list[object] = []
     loop.append(loop)
     with pytest.raises(ValueError, match="nested deeper"):

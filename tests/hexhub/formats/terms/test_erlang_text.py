@@ -48,7 +48,7 @@ def text(value: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["id"])
-def test_a_text_means_what_the_real_library_says(case: dict[str, Any]) -> None:
+def test_metadata_parses_like_hex_core(case: dict[str, Any]) -> None:
     config = base64.b64decode(case["config_base64"])
     result = case["result"]
     if not result["ok"]:
@@ -74,7 +74,7 @@ def test_a_text_means_what_the_real_library_says(case: dict[str, Any]) -> None:
         assert repr(metadata.get("k")) == repr(value(result["metadata"]).get("k"))
 
 
-def test_the_excepted_cases_exist() -> None:
+def test_every_exception_names_a_golden_case() -> None:
     assert {case["id"] for case in CASES} >= (
         KEY_NOT_TEXT | MEANINGLESS_ATOM | MEANINGLESS_ATOM_FIRST
     )
@@ -106,7 +106,7 @@ def test_a_text_that_ends_in_a_backslash_gets_a_hint() -> None:
         (b"+ 1", 1),
     ],
 )
-def test_rare_spellings_are_read(spelled: bytes, meant: object) -> None:
+def test_uncommon_term_syntax_is_parsed(spelled: bytes, meant: object) -> None:
     assert parse_config(text(spelled)) == {"k": meant}
 
 
@@ -128,12 +128,12 @@ def test_rare_spellings_are_read(spelled: bytes, meant: object) -> None:
         (b"{<<1>>,utf8}.", "illegal atom"),
     ],
 )
-def test_the_first_error_is_the_one_of_the_real_library(config: bytes, kind: str) -> None:
+def test_the_first_parse_error_matches_hex_core(config: bytes, kind: str) -> None:
     with pytest.raises(Malformed, match=f"^{kind}"):
         parse_config(config)
 
 
-def test_equal_keys_are_refused_when_asked_where_they_say_which_release_this_is() -> None:
+def test_unique_mode_rejects_duplicate_identifying_keys() -> None:
     config = b'{<<"name">>,1}.{<<"b">>,2}.{<<"name">>,3}.'
     assert parse_config(config) == {"name": 3, "b": 2}
     with pytest.raises(Malformed, match='"name" appears twice'):
@@ -151,7 +151,7 @@ def test_equal_keys_are_refused_when_asked_where_they_say_which_release_this_is(
         (b'#{<<"a">> => ', b"}"),
     ],
 )
-def test_nesting_has_a_bound(opening: bytes, closing: bytes) -> None:
+def test_nesting_depth_is_limited(opening: bytes, closing: bytes) -> None:
     def nested(depth: int) -> bytes:
         return text((opening * depth + b"<<1>>" + closing * depth).removesuffix(b"/binary"))
 
@@ -162,7 +162,7 @@ def test_nesting_has_a_bound(opening: bytes, closing: bytes) -> None:
             parse_config(nested(depth))
 
 
-def test_an_integer_has_a_bound() -> None:
+def test_integer_length_is_limited() -> None:
     assert parse_config(text(b"-" + b"9" * DIGITS_MAX)) == {"k": -(10**DIGITS_MAX - 1)}
     for digits in (DIGITS_MAX + 1, 900_000):
         with pytest.raises(Malformed, match="digits"):
@@ -284,7 +284,7 @@ def spell(value: object) -> str:
 
 
 @given(st.dictionaries(texts.map(lambda key: "x" + key), values, max_size=4))
-def test_metadata_survives_its_text(metadata: dict[str, object]) -> None:
+def test_metadata_round_trips_through_text(metadata: dict[str, object]) -> None:
     config = "".join(f"{{{spell(key)},{spell(value)}}}.\n" for key, value in metadata.items())
     if metadata:
         assert repr(parse_config(config.encode())) == repr(metadata)

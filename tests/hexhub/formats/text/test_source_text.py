@@ -1,4 +1,4 @@
-"""Sources in the encodings that their authors used."""
+"""Detecting the encoding and line endings of source files."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ def test_a_source_is_read_in_its_encoding(codec: str, text: str, shown: str, cha
 @pytest.mark.parametrize(
     "data", [bytes(range(256)), b"\x7fELF\x02\x01\x01\xff", b"\x89PNG\r\n\x1a\n\0"]
 )
-def test_what_is_no_text_is_none(data: bytes) -> None:
+def test_binary_data_is_not_decoded_as_text(data: bytes) -> None:
     assert source_text.read(data) is None
 
 
-def test_a_beginning_may_end_inside_of_a_letter() -> None:
+def test_a_prefix_cut_inside_a_character_is_still_utf8() -> None:
     beginning = "Jö".encode()[:-1]
     read = source_text.read(beginning, part=True)
     assert read is not None
@@ -48,7 +48,7 @@ def test_a_beginning_may_end_inside_of_a_letter() -> None:
         ("a\r\nb\n", "CRLF and LF"),
     ],
 )
-def test_line_ends_are_told_and_evened_out(text: str, ends: str) -> None:
+def test_line_endings_are_detected_and_normalized(text: str, ends: str) -> None:
     read = source_text.read(text.encode())
     assert read is not None
     assert read.line_ends == ends
@@ -56,6 +56,6 @@ def test_line_ends_are_told_and_evened_out(text: str, ends: str) -> None:
 
 
 @given(st.binary(max_size=200))
-def test_no_bytes_break_it(data: bytes) -> None:
+def test_arbitrary_bytes_raise_no_error(data: bytes) -> None:
     read = source_text.read(data)
     assert read is None or isinstance(read.lines, str)

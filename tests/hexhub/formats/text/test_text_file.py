@@ -23,7 +23,7 @@ SAVED = {
 
 
 @pytest.mark.parametrize("data", SAVED.values(), ids=SAVED)
-def test_the_same_text_comes_out(data: bytes) -> None:
+def test_every_supported_encoding_decodes_to_the_same_text(data: bytes) -> None:
     assert text_file.decode(data) == TEXT
     assert list(text_file.read_lines(io.BytesIO(data))) == TEXT.splitlines()
 

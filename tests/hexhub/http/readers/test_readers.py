@@ -1,4 +1,4 @@
-"""What readers answer is what holds, whoever accepts, ends or is replaced."""
+"""Reader processes serve current data, including while they exit or are replaced."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ async def warm(connection: Wire, path: str, **headers: str) -> None:
         assert await status(connection, path, **headers) == 200
 
 
-async def test_a_connection_visits_the_main_process_and_comes_back(
+async def test_a_connection_returns_to_its_reader_after_a_cache_miss(
     hub: TestHub, mara: Person
 ) -> None:
     async with wire(hub.url) as connection:
@@ -87,7 +87,9 @@ async def test_a_connection_visits_the_main_process_and_comes_back(
         assert await answered(hub) == before + 9
 
 
-async def test_each_publish_is_there_when_it_is_acknowledged(hub: TestHub, mara: Person) -> None:
+async def test_readers_serve_a_release_as_soon_as_it_is_acknowledged(
+    hub: TestHub, mara: Person
+) -> None:
     key = mara.authorization or ""
     async with wire(hub.url) as connection:
         for patch in range(12):
@@ -104,7 +106,7 @@ async def test_each_publish_is_there_when_it_is_acknowledged(hub: TestHub, mara:
 
 
 @pytest.mark.parametrize("immediate_rows", [50, 0], ids=["rewritten", "pending"])
-async def test_a_key_that_is_taken_away_opens_nothing_more(
+async def test_readers_reject_a_revoked_key(
     hub: TestHub, mara: Person, monkeypatch, immediate_rows: int
 ) -> None:
     monkeypatch.setattr(bulk_revocation, "IMMEDIATE_ROWS_MAX", immediate_rows)
@@ -131,7 +133,7 @@ async def test_a_key_that_is_taken_away_opens_nothing_more(
         assert await status(connection, path, authorization=olga.authorization or "") == 404
 
 
-async def test_a_blocked_address_is_answered_nothing_more(hub: TestHub, mara: Person) -> None:
+async def test_readers_reject_a_blocked_ip_address(hub: TestHub, mara: Person) -> None:
     async with wire(hub.url) as connection:
         await warm(connection, "/packages/acorn")
         await hub.hub.store.transact(
@@ -213,7 +215,7 @@ async def test_a_large_response_is_shared_without_memfd(hub, mara, monkeypatch):
     assert await answered(hub) == before + 1
 
 
-async def test_a_client_that_leaves_harms_nobody(hub: TestHub, mara: Person) -> None:
+async def test_a_client_disconnect_does_not_crash_a_reader(hub: TestHub, mara: Person) -> None:
     data = tarball("left", "1.0.0", {"data.bin": os.urandom(3_000_000)})
     await mara.publish(data)
     path, before = "/tarballs/left-1.0.0.tar", readers(hub).restarts
@@ -226,7 +228,7 @@ async def test_a_client_that_leaves_harms_nobody(hub: TestHub, mara: Person) -> 
     assert readers(hub).restarts == before
 
 
-async def test_metrics_are_those_of_all_processes(hub: TestHub, mara: Person) -> None:
+async def test_metrics_include_all_reader_processes(hub: TestHub, mara: Person) -> None:
     kind = '{method="GET",route="/versions",status="200"}'
     async with wire(hub.url) as connection:
         for _ in range(7):
@@ -237,7 +239,7 @@ async def test_metrics_are_those_of_all_processes(hub: TestHub, mara: Person) ->
     assert "hexhub_readers 1.0" in text
 
 
-async def test_a_request_in_pieces_is_passed_on_as_it_came(hub: TestHub, mara: Person) -> None:
+async def test_a_fragmented_request_is_forwarded_intact(hub: TestHub, mara: Person) -> None:
     async with wire(hub.url) as connection:
         await warm(connection, "/packages/acorn")
         connection.send(b"GET /packages/acorn HTTP/1.1\r\nhost: hub\r\nuser-ag")
@@ -264,7 +266,7 @@ async def test_an_upload_through_a_reader_arrives(hub: TestHub, mara: Person) ->
 
 
 @pytest.mark.release
-async def test_silence_ends_a_connection(hub: TestHub, mara: Person) -> None:
+async def test_readers_close_idle_connections(hub: TestHub, mara: Person) -> None:
     await readers(hub).drain(20.0)
     about = readers(hub)._about
     quick = msgspec.structs.replace(about.begin, head_s=0.3, keepalive_s=1.5)

@@ -1,4 +1,4 @@
-"""What the mirror knows of its files reaches the tables."""
+"""The mirror's cache index is persisted to the tables."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def file(hub: TestHub, path: str) -> CachedFile:
     return CachedFile(path=path, checksum=bytes(32), size=1, upstream="", fetched_at=hub.hub.now())
 
 
-async def test_a_file_that_comes_while_uses_are_written_is_written_too(hub: TestHub) -> None:
+async def test_a_file_added_during_a_flush_is_persisted(hub: TestHub) -> None:
     store = hub.hub.store
     index = CacheIndex(store, hub.clock)
     transact = store.transact

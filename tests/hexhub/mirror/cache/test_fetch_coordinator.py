@@ -1,4 +1,4 @@
-"""One member asks the upstream for all: which one, and what happens when it cannot."""
+"""One member fetches each upstream file for the cluster, with a fallback if it fails."""
 
 from __future__ import annotations
 
@@ -147,7 +147,7 @@ async def cluster() -> AsyncIterator[Cluster]:
         await member.close()
 
 
-async def test_all_members_name_the_same_one_and_it_alone_asks(cluster: Cluster) -> None:
+async def test_all_members_select_the_same_member_to_fetch_a_file(cluster: Cluster) -> None:
     for path in PATHS:
         cluster.asked.clear()
         found = [await cluster.members[name].fetch(path, None) for name in NAMES]
@@ -156,14 +156,14 @@ async def test_all_members_name_the_same_one_and_it_alone_asks(cluster: Cluster)
     assert set(cluster.wires.opened) == set(NAMES)  # the work is spread
 
 
-async def test_files_of_one_package_are_one_members(cluster: Cluster) -> None:
+async def test_one_member_fetches_all_files_of_a_package(cluster: Cluster) -> None:
     for path in ("packages/pine", "tarballs/pine-1.0.0.tar", "docs/pine-1.0.0.tar.gz"):
         for name in NAMES:
             await cluster.members[name].fetch(path, None)
     assert len({name for name, _ in cluster.asked}) == 1
 
 
-async def test_another_is_named_for_a_member_that_cannot_be_reached(cluster: Cluster) -> None:
+async def test_fetches_are_reassigned_from_an_unreachable_member(cluster: Cluster) -> None:
     for path in PATHS:
         await cluster.members["a"].fetch(path, None)
     assert {"b", "c"} == {name for name, _ in cluster.asked}
@@ -174,7 +174,7 @@ async def test_another_is_named_for_a_member_that_cannot_be_reached(cluster: Clu
     assert {name for name, _ in cluster.asked} == {"b"}
 
 
-async def test_who_gets_no_answer_asks_the_upstream_itself(cluster: Cluster) -> None:
+async def test_a_failed_delegation_falls_back_to_a_direct_fetch(cluster: Cluster) -> None:
     cluster.wires.dead = {"b", "c"}
     assert [await cluster.members["a"].fetch(path, None) for path in PATHS] == [None] * len(PATHS)
     cluster.wires.dead = set()
@@ -182,7 +182,7 @@ async def test_who_gets_no_answer_asks_the_upstream_itself(cluster: Cluster) -> 
     assert [await cluster.members["a"].fetch(path, None) for path in PATHS] == [None] * len(PATHS)
 
 
-async def test_a_name_that_is_missing_there_is_missing_here(cluster: Cluster) -> None:
+async def test_not_found_propagates_from_the_fetching_member(cluster: Cluster) -> None:
     cluster.error = NotFound()
     missing = 0
     for path in PATHS:
@@ -193,7 +193,7 @@ async def test_a_name_that_is_missing_there_is_missing_here(cluster: Cluster) ->
     assert missing == len(cluster.asked) > 0
 
 
-async def test_what_is_not_shared_is_everybodys_own(cluster: Cluster) -> None:
+async def test_api_requests_are_not_delegated(cluster: Cluster) -> None:
     assert await cluster.members["a"].fetch("api/packages/pine", None) is None
     assert not cluster.wires.opened
 

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.release
 NAMES = [f"lib{number}" for number in range(48)]
 
 
-async def test_a_members_missing_is_final_only_if_the_registry_agrees(cluster, tmp_path):
+async def test_a_members_not_found_is_final_only_if_the_registry_agrees(cluster, tmp_path):
     async with hex_upstream.serving() as upstream:
         for name in NAMES:
             upstream.publish(name, "1.0.0")

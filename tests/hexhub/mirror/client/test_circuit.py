@@ -38,7 +38,7 @@ def _opened() -> tuple[Circuit, Clock]:
     return circuit, clock
 
 
-def test_it_opens_after_failures_in_a_row_and_says_why_and_for_how_long() -> None:
+def test_consecutive_failures_open_the_circuit_with_a_retry_delay() -> None:
     circuit, _ = _opened()
     assert circuit.state == "open"
     with pytest.raises(Unreachable, match="no answer") as refused:
@@ -46,7 +46,7 @@ def test_it_opens_after_failures_in_a_row_and_says_why_and_for_how_long() -> Non
     assert refused.value.retry_after_s == OPEN_MIN.total_seconds()
 
 
-def test_an_answer_between_failures_starts_the_count_anew() -> None:
+def test_a_success_resets_the_failure_count() -> None:
     circuit = Circuit(Clock())
     for _ in range(FAILURES_MAX - 1):
         circuit.failed("no answer")
@@ -55,7 +55,7 @@ def test_an_answer_between_failures_starts_the_count_anew() -> None:
     assert circuit.state == "closed"
 
 
-def test_one_request_at_a_time_tries_whether_the_upstream_is_back() -> None:
+def test_a_half_open_circuit_admits_one_trial_request() -> None:
     circuit, clock = _opened()
     clock.time += OPEN_MIN
     assert _state(circuit) == "half-open"
@@ -67,7 +67,7 @@ def test_one_request_at_a_time_tries_whether_the_upstream_is_back() -> None:
     assert _state(circuit) == "closed"
 
 
-def test_a_trial_that_is_given_up_makes_room_for_another() -> None:
+def test_an_abandoned_trial_admits_another() -> None:
     circuit, clock = _opened()
     clock.time += OPEN_MIN
     circuit.enter()
@@ -75,7 +75,7 @@ def test_a_trial_that_is_given_up_makes_room_for_another() -> None:
     circuit.enter()
 
 
-def test_each_failed_trial_doubles_the_time_up_to_a_bound() -> None:
+def test_each_failed_trial_doubles_the_delay_up_to_a_limit() -> None:
     circuit, clock = _opened()
     waits = []
     for _ in range(6):
@@ -88,7 +88,7 @@ def test_each_failed_trial_doubles_the_time_up_to_a_bound() -> None:
     assert waits == [min(OPEN_MAX, OPEN_MIN * 2**n) for n in range(6)]
 
 
-def test_clients_wait_a_short_trouble_out_and_are_told_to_give_up_in_a_long_one() -> None:
+def test_a_long_outage_raises_retry_after_to_stop_automatic_retries() -> None:
     """Erlang's HTTP client comes again by itself, for ever, when it is told less than 100 s."""
     circuit, clock = _opened()
     assert circuit.retry_after_s(5) == 5
@@ -100,7 +100,7 @@ def test_clients_wait_a_short_trouble_out_and_are_told_to_give_up_in_a_long_one(
     assert circuit.retry_after_s(0.2) == 1
 
 
-def test_an_upstream_that_asks_to_be_left_alone_is_for_a_bounded_time() -> None:
+def test_the_retry_after_of_the_upstream_is_capped() -> None:
     clock = Clock()
     circuit = Circuit(clock)
     circuit.open("too many requests", 10**6)

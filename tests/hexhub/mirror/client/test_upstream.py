@@ -1,4 +1,4 @@
-"""The client to the upstream: proxies, certificates, few connections, bounded bodies."""
+"""The upstream client: proxies, certificates, retries, and connection and size limits."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ async def _hello(request: BaseRequest) -> StreamResponse:
     return Response(text=f"hello {request.raw_path}")
 
 
-async def test_the_environment_names_the_proxy_and_what_goes_around_it(
+async def test_proxy_environment_variables_are_honored(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with serving(_hello) as proxy:
@@ -110,7 +110,7 @@ def _certificate(folder: Path) -> tuple[ssl.SSLContext, Path]:
     return context, public
 
 
-async def test_a_private_authority_is_believed_only_when_it_is_configured(tmp_path: Path) -> None:
+async def test_a_private_ca_is_trusted_only_when_configured(tmp_path: Path) -> None:
     context, ca_file = _certificate(tmp_path)
     async with serving(_hello, context) as url:
         async with asking(url, tmp_path, ca_file=ca_file) as upstream:
@@ -120,7 +120,7 @@ async def test_a_private_authority_is_believed_only_when_it_is_configured(tmp_pa
                 await upstream.fetch("repo", "names", _bytes, size_max=100)
 
 
-async def test_no_more_connections_than_allowed_are_made(tmp_path: Path) -> None:
+async def test_the_connection_limit_is_enforced(tmp_path: Path) -> None:
     now, most = 0, 0
 
     async def answer(request: BaseRequest) -> StreamResponse:
@@ -148,7 +148,7 @@ async def test_a_body_above_its_bound_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("status", [403, 404, 410])
-async def test_what_object_stores_answer_for_no_such_name_is_a_missing_one(
+async def test_object_store_statuses_for_a_missing_key_mean_not_found(
     tmp_path: Path, status: int
 ) -> None:
     async def answer(request: BaseRequest) -> StreamResponse:
@@ -161,7 +161,7 @@ async def test_what_object_stores_answer_for_no_such_name_is_a_missing_one(
 
 
 @pytest.mark.parametrize("status", [201, 204, 304, 400, 418])
-async def test_an_answer_that_is_none_is_refused(tmp_path: Path, status: int) -> None:
+async def test_an_unexpected_status_is_a_bad_upstream_response(tmp_path: Path, status: int) -> None:
     async def answer(request: BaseRequest) -> StreamResponse:
         return Response(status=status)
 
@@ -170,7 +170,7 @@ async def test_an_answer_that_is_none_is_refused(tmp_path: Path, status: int) ->
             await upstream.fetch("repo", "packages/x", _bytes, size_max=100)
 
 
-async def test_redirects_are_followed_but_not_in_circles(tmp_path: Path) -> None:
+async def test_redirects_are_followed_and_loops_are_rejected(tmp_path: Path) -> None:
     async def answer(request: BaseRequest) -> StreamResponse:
         if request.path == "/there":
             return Response(text="there")
@@ -196,7 +196,7 @@ async def test_an_error_does_not_quote_a_signed_redirect(tmp_path: Path) -> None
     assert "secret" not in f"{raised.value} {upstream.circuit.last_error}"
 
 
-async def test_a_silent_upstream_is_given_up_after_its_time(tmp_path: Path) -> None:
+async def test_an_unresponsive_upstream_times_out(tmp_path: Path) -> None:
     async def answer(request: BaseRequest) -> StreamResponse:
         await asyncio.sleep(3600)
         return Response()
@@ -210,7 +210,7 @@ async def test_a_silent_upstream_is_given_up_after_its_time(tmp_path: Path) -> N
         assert upstream.results["failed"] == 2
 
 
-async def test_nothing_is_left_in_the_spool(tmp_path: Path) -> None:
+async def test_fetches_leave_no_spool_files(tmp_path: Path) -> None:
     async with serving(_hello) as url, asking(url, tmp_path) as upstream:
         await upstream.fetch("repo", "names", _bytes, size_max=100)
         with pytest.raises(BadUpstreamResponse):
@@ -218,7 +218,7 @@ async def test_nothing_is_left_in_the_spool(tmp_path: Path) -> None:
     assert list((tmp_path / "spool").iterdir()) == []
 
 
-async def test_failures_are_tried_again_after_times_that_double_and_differ(
+async def test_retries_use_exponential_backoff_with_jitter(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """So that the nodes of many teams do not come back to an upstream in step."""
@@ -248,7 +248,7 @@ async def test_failures_are_tried_again_after_times_that_double_and_differ(
     assert len({found[0] for found in pauses}) > 1
 
 
-async def test_the_key_for_an_upstream_goes_to_the_host_of_its_repository_alone(
+async def test_the_upstream_key_is_sent_only_to_the_repository_host(
     tmp_path: Path,
 ) -> None:
     seen: list[tuple[str, str | None]] = []
@@ -287,7 +287,7 @@ async def test_the_key_for_an_upstream_goes_to_the_host_of_its_repository_alone(
 @pytest.mark.parametrize(
     ("key", "said"), [(None, "requires authentication: set"), ("wrong", "rejected")]
 )
-async def test_an_upstream_that_is_not_open_says_what_it_wants(
+async def test_an_upstream_401_names_the_auth_key_setting(
     tmp_path: Path, key: str | None, said: str
 ) -> None:
     async def answer(request: BaseRequest) -> StreamResponse:

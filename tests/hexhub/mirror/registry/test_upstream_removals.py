@@ -1,4 +1,4 @@
-"""What the upstream's staff removed is no longer offered; what is replayed is no removal."""
+"""The mirror follows upstream removals, and distinguishes them from replays."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ async def staff(pair: Pair) -> Staff:
     return Staff(pair)
 
 
-async def test_a_removed_release_is_no_longer_resolved_and_later_news_of_its_package_come(
+async def test_a_removed_release_is_unlisted_and_later_updates_still_apply(
     staff: Staff,
 ) -> None:
     pair = staff.pair
@@ -79,7 +79,7 @@ async def test_a_removed_release_is_no_longer_resolved_and_later_news_of_its_pac
     assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
 
 
-async def test_a_removed_package_is_unknown_on_both_faces_and_in_the_api(staff: Staff) -> None:
+async def test_a_removed_package_is_404_in_both_registries_and_the_api(staff: Staff) -> None:
     await staff.remove("larch")
     assert await staff.later("/api/packages/larch") == 404
     for face in FACES:
@@ -87,7 +87,7 @@ async def test_a_removed_package_is_unknown_on_both_faces_and_in_the_api(staff: 
         assert await staff.later(f"{face}/tarballs/larch-1.0.0.tar") == 200
 
 
-async def test_many_packages_may_go_at_once_while_nothing_new_comes(staff: Staff) -> None:
+async def test_a_bulk_removal_is_accepted_without_a_new_release(staff: Staff) -> None:
     """A campaign of malware is removed in one go."""
     names = [f"evil_{number}" for number in range(6)]
     for name in names:
@@ -102,14 +102,14 @@ async def test_many_packages_may_go_at_once_while_nothing_new_comes(staff: Staff
         assert await staff.later(f"/packages/{name}") == 404
 
 
-async def test_one_not_found_is_no_removal_while_the_lists_name_the_package(staff: Staff) -> None:
+async def test_a_refused_entry_is_not_a_removal_while_the_lists_include_it(staff: Staff) -> None:
     """Object stores answer 403 when a right is missing."""
     staff.pair.between.fault, staff.pair.between.only = "403", "packages/"
     assert await staff.later("/packages/pine") == 200
     assert await staff.later("/packages/pine") == 200
 
 
-async def test_a_removal_is_believed_once_the_lists_tell_of_it(staff: Staff) -> None:
+async def test_a_removal_applies_once_the_lists_confirm_it(staff: Staff) -> None:
     pair = staff.pair
     lists = {path: (await pair.upstream.nobody.get(path)).body for path in ("/names", "/versions")}
     await staff.remove("larch")
@@ -125,7 +125,7 @@ async def test_a_removal_is_believed_once_the_lists_tell_of_it(staff: Staff) -> 
     assert (await pair.get("/packages/pine")).body != before
 
 
-async def test_a_removed_release_does_not_come_back_by_a_replay(staff: Staff) -> None:
+async def test_a_replay_does_not_restore_a_removed_release(staff: Staff) -> None:
     pair = staff.pair
     old = (await pair.upstream.nobody.get("/packages/pine")).body
     await staff.remove("pine", "1.1.0")
@@ -231,7 +231,7 @@ async def test_stale_release_that_newer_lists_flag_is_contradicted(staff: Staff,
     assert states == [State.PRESENT, State.CONTRADICTED]
 
 
-async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back(
+async def test_cached_tarballs_of_removed_releases_are_marked(
     staff: Staff,
 ) -> None:
     hub = staff.pair.hub

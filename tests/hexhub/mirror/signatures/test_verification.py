@@ -1,4 +1,4 @@
-"""What is believed of an upstream: its key, and that a registry never goes back."""
+"""Verification of upstream files: public keys, rollbacks and archive integrity."""
 
 from __future__ import annotations
 
@@ -59,13 +59,13 @@ OLD, YOUNG = timedelta(days=90), timedelta(hours=2)
     ],
     ids=["published", "reverted while young", "removed, and one published", "the same"],
 )
-def test_steps_forward_are_believed(
+def test_valid_updates_pass_the_rollback_check(
     before: dict[str, timedelta], after: dict[str, timedelta]
 ) -> None:
     verification.refuse_rollback(_package(**before), _package(**after), NOW)
 
 
-def test_a_package_that_lost_an_old_release_and_won_nothing_is_a_replay() -> None:
+def test_an_entry_that_only_loses_an_old_release_is_a_rollback() -> None:
     with pytest.raises(BadUpstreamResponse, match=r"1\.2\.0 is missing"):
         verification.refuse_rollback(_package(v1=OLD, v2=OLD), _package(v1=OLD), NOW)
 
@@ -78,7 +78,7 @@ def _names(**changed: int) -> dict[str, bytes]:
     }
 
 
-def test_names_with_older_dates_are_a_replay_and_with_newer_ones_are_not() -> None:
+def test_a_name_list_with_older_dates_is_a_rollback() -> None:
     old = _names(**{f"p{n}": 9 for n in range(9)})
     newer = old | _names(p1=1)
     verification.refuse_list_rollback(old, newer, dated=True)
@@ -91,7 +91,7 @@ def test_names_with_older_dates_are_a_replay_and_with_newer_ones_are_not() -> No
             verification.refuse_list_rollback(old, older, dated=True)
 
 
-def test_names_that_are_missing_while_no_date_went_back_were_removed() -> None:
+def test_missing_names_without_older_dates_are_not_a_rollback() -> None:
     old = _names(**{f"p{n}": 9 for n in range(9)})
     verification.refuse_list_rollback(old, _names(p1=9), dated=True)
 
@@ -105,7 +105,7 @@ def _versions(count: int, releases: int) -> dict[str, bytes]:
     }
 
 
-def test_versions_that_only_lost_are_a_replay() -> None:
+def test_a_version_list_that_only_loses_releases_is_a_rollback() -> None:
     with pytest.raises(BadUpstreamResponse, match="rolled back"):
         verification.refuse_list_rollback(_versions(9, 3), _versions(9, 2), dated=False)
     with pytest.raises(BadUpstreamResponse, match="rolled back"):
@@ -148,13 +148,13 @@ def test_unknown_fields_of_a_list_are_skipped(unknown):
 
 
 @given(st.binary(max_size=300))
-def test_no_bytes_make_the_split_of_a_list_fail_in_an_unforeseen_way(data: bytes) -> None:
+def test_splitting_arbitrary_bytes_raises_only_malformed(data: bytes) -> None:
     with suppress(Malformed):
         registry_chunks.split(data)
 
 
 @given(st.data())
-def test_a_cut_list_is_malformed_or_shorter(data: st.DataObject) -> None:
+def test_a_truncated_list_is_malformed(data: st.DataObject) -> None:
     payload = wire.encode_names("hexpm", [wire.NamesEntry(f"p{n}", NOW) for n in range(5)])
     cut = data.draw(st.integers(0, len(payload) - 1))
     with pytest.raises(Malformed):
@@ -172,12 +172,12 @@ def _is_refused(body: bytes) -> bool:
     return False
 
 
-def test_docs_archives_are_passed_on_whatever_is_in_them() -> None:
+def test_upstream_docs_archives_need_only_be_valid_gzip() -> None:
     told = {path.name: _is_refused(path.read_bytes()) for path in ARCHIVES}
     assert [name for name, refused in told.items() if refused] == ["plain_tar.tar.gz"]
 
 
-def test_a_cut_docs_archive_is_refused_wherever_it_is_cut() -> None:
+def test_a_truncated_docs_archive_is_rejected() -> None:
     body = (GOLDEN / "docs" / "no_index.tar.gz").read_bytes()
     assert all(_is_refused(body[:size]) for size in range(len(body)))
     assert _is_refused(b"<html></html>")

@@ -239,7 +239,7 @@ async def test_git_and_doctor_warn_while_the_origin_refuses_a_repository(world, 
     assert await warnings() == [False] * 3
 
 
-async def test_a_repository_that_becomes_private_goes_to_its_origin_once_evicted(world):
+async def test_an_evicted_repository_that_became_private_is_fetched_from_its_origin(world):
     developer = Developer(world, "lib")
     await developer.clone(with_hub=True)
     (world.folder / ".netrc").write_text("machine 127.0.0.1 login mara password secret")

@@ -1,4 +1,4 @@
-"""Builds of Elixir and OTP, as setup-beam asks for them: believed by the sums of their lists."""
+"""Elixir and OTP builds for setup-beam, verified against their listed checksums."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def there(pair: Pair) -> dict[str, bytes]:
 
 
 @pytest.mark.parametrize("base", ["", "/repo"])
-async def test_lists_and_builds_pass_unchanged_and_are_kept(
+async def test_builds_and_their_lists_are_cached_unchanged(
     pair: Pair, there: dict[str, bytes], base: str
 ) -> None:
     for path, body in list(there.items()):
@@ -53,7 +53,7 @@ async def test_lists_and_builds_pass_unchanged_and_are_kept(
         assert (await pair.get(base + path)).body == body, path
 
 
-async def test_a_build_of_a_branch_is_fetched_anew_once_the_list_has_another_sum(
+async def test_a_branch_build_is_refetched_when_its_checksum_changes(
     pair: Pair, there: dict[str, bytes]
 ) -> None:
     assert (await pair.get("/builds/elixir/main.zip")).body == ELIXIR
@@ -64,9 +64,7 @@ async def test_a_build_of_a_branch_is_fetched_anew_once_the_list_has_another_sum
     assert (await pair.get("/builds/elixir/main.zip")).body == b"of the day after"
 
 
-async def test_a_build_that_is_not_the_one_of_the_list_is_refused(
-    pair: Pair, there: dict[str, bytes]
-) -> None:
+async def test_a_build_with_a_wrong_checksum_is_502(pair: Pair, there: dict[str, bytes]) -> None:
     there["/builds/elixir/main.zip"] = b"something else"
     assert (await pair.get("/builds/elixir/main.zip")).status == 502
 
@@ -140,7 +138,7 @@ async def test_build_that_is_newer_than_its_cached_list_is_served(pair: Pair, pa
 @pytest.mark.parametrize(
     "path", ["elixir/v9.zip", "elixir/main.exe", "elixir", "gleam/builds.txt", "otp/a/b/c/x.tar.gz"]
 )
-async def test_what_no_list_names_is_not_asked_for(
+async def test_an_unlisted_build_is_not_requested_upstream(
     pair: Pair, there: dict[str, bytes], path: str
 ) -> None:
     assert (await pair.get(f"/builds/{path}")).status == 404
@@ -148,7 +146,7 @@ async def test_what_no_list_names_is_not_asked_for(
 
 
 @pytest.mark.parametrize("body", [b"", b"<html>\nmain 0123abc\n</html>", b"\xff\xfe", b"Not found"])
-async def test_a_list_that_is_none_is_refused(
+async def test_a_malformed_build_list_is_502(
     pair: Pair, there: dict[str, bytes], body: bytes
 ) -> None:
     there["/builds/elixir/builds.txt"] = body

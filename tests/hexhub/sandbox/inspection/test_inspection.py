@@ -1,4 +1,4 @@
-"""What the process says of packages is what reading them here says, whoever else is asking."""
+"""The inspection worker agrees with in-process parsing, and recovers from failures."""
 
 from __future__ import annotations
 
@@ -45,7 +45,9 @@ def here(data: bytes) -> tuple[object, str | None]:
         return None, str(error)
 
 
-async def test_every_golden_file_is_read_as_here(inspecting: TarballInspector) -> None:
+async def test_the_worker_and_in_process_reader_agree_on_every_golden_file(
+    inspecting: TarballInspector,
+) -> None:
     files = [golden(case) for case in CASES]
     answers = await asyncio.gather(*map(inspecting.read, files))
     told = 0
@@ -59,7 +61,7 @@ async def test_every_golden_file_is_read_as_here(inspecting: TarballInspector) -
 
 
 @pytest.mark.parametrize("extra", [b"1180591620717411303424", b"{1, 2, 3}"])
-async def test_what_cannot_be_told_unchanged_is_left_to_others(
+async def test_the_worker_declines_metadata_that_it_cannot_serialize_losslessly(
     inspecting: TarballInspector, extra: bytes
 ) -> None:
     data = crafted(b'{<<"name">>, <<"pine">>}.\n{<<"extra">>, [' + extra + b"]}.\n")
@@ -67,7 +69,7 @@ async def test_what_cannot_be_told_unchanged_is_left_to_others(
     assert await inspecting.read(data) is None
 
 
-async def test_one_that_takes_too_long_does_not_stop_the_next(
+async def test_a_timed_out_inspection_does_not_block_the_next(
     inspecting: TarballInspector, timings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert isinstance(await inspecting.read(package("pine")), InspectionResult)
@@ -78,7 +80,7 @@ async def test_one_that_takes_too_long_does_not_stop_the_next(
     assert isinstance(await inspecting.read(package("pine")), InspectionResult)
 
 
-async def test_who_leaves_takes_nobody_along(inspecting: TarballInspector) -> None:
+async def test_a_canceled_inspection_does_not_affect_others(inspecting: TarballInspector) -> None:
     asking = [asyncio.create_task(inspecting.read(package(f"p{at}"))) for at in range(6)]
     await asyncio.sleep(0)
     for task in asking[::2]:
@@ -91,7 +93,7 @@ async def test_who_leaves_takes_nobody_along(inspecting: TarballInspector) -> No
     assert names == [None, "p1", None, "p3", None, "p5"]
 
 
-async def test_a_process_that_ends_is_replaced(inspecting: TarballInspector) -> None:
+async def test_a_killed_worker_is_replaced(inspecting: TarballInspector) -> None:
     assert await inspecting.read(package("pine"))
     process = inspecting._worker._process
     assert process is not None
@@ -100,7 +102,7 @@ async def test_a_process_that_ends_is_replaced(inspecting: TarballInspector) -> 
     assert await inspecting.read(package("pine"))
 
 
-async def test_a_process_that_cannot_start_is_left_alone_for_a_while(
+async def test_a_failed_worker_start_is_not_retried_immediately(
     inspecting: TarballInspector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     started = []
@@ -114,7 +116,7 @@ async def test_a_process_that_cannot_start_is_left_alone_for_a_while(
     assert started == [1]
 
 
-async def test_the_end_leaves_nobody_waiting() -> None:
+async def test_closing_the_inspector_releases_waiting_callers() -> None:
     running = TarballInspector(Clock())
     asking = asyncio.create_task(running.read(package("pine")))
     await asyncio.sleep(0)

@@ -1,4 +1,4 @@
-"""Changelogs in the shapes that people write them."""
+"""Extracting and rendering changelog sections."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ PLAIN = "2.1.0 (2026-01-01)\n  - two one\n\n2.0.0\n  - two\n"
         (PLAIN, "2.0.0", "2.1.0", "two one", ("- two\n",)),
     ],
 )
-def test_the_sections_between_two_versions(
+def test_only_the_sections_between_two_versions_are_extracted(
     text: str, old: str, new: str, there: str, missing: tuple[str, ...]
 ) -> None:
     found = changelog.changes_between(text, old, new, "")
@@ -57,7 +57,7 @@ def test_the_sections_between_two_versions(
         assert each not in found
 
 
-def test_where_headings_name_no_versions_the_added_lines_are_new() -> None:
+def test_a_changelog_without_versions_falls_back_to_added_lines() -> None:
     before = "# News\n\n## Spring\n\n- warm\n"
     after = "# News\n\n## Summer\n\n- hot\n\n## Spring\n\n- warm\n"
     found = changelog.changes_between(after, "1.0.0", "1.1.0", before)
@@ -65,18 +65,18 @@ def test_where_headings_name_no_versions_the_added_lines_are_new() -> None:
     assert "warm" not in found
 
 
-def test_an_older_version_has_nothing_new() -> None:
+def test_a_downgrade_has_no_changelog_entries() -> None:
     assert changelog.changes_between(MARKDOWN, "1.8.2", "1.8.1", "") == ""
     assert changelog.render(MARKDOWN, "CHANGELOG.md", "/f", "/r", "1.8.2", "1.8.1").html == ""
 
 
-def test_links_of_a_part_lead_where_they_did() -> None:
+def test_an_excerpt_retains_its_reference_links() -> None:
     drawn = changelog.render(MARKDOWN, "CHANGELOG.md", "/f", "/r", "1.8.1", "1.8.2")
     assert 'href="https://example.org/2"' in drawn.html
     assert drawn.whole
 
 
-def test_a_long_one_is_cut_where_a_section_begins() -> None:
+def test_a_long_changelog_is_truncated_at_a_section_boundary() -> None:
     text = "\n".join(f"## 1.{minor}.0\n\n{'word ' * 500}\n" for minor in range(40, 0, -1))
     drawn = changelog.render(text, "CHANGELOG.md", "/f", "/r")
     assert not drawn.whole
@@ -88,5 +88,5 @@ def test_a_long_one_is_cut_where_a_section_begins() -> None:
 @pytest.mark.parametrize(
     "unit", ["# 1.0.0\n", "1.0.0\n---\n", "```\n", "[", "\n", "- " * 50 + "\n"]
 )
-def test_time_grows_with_the_length(unit: str) -> None:
+def test_a_large_repetitive_changelog_does_not_hang_the_parser(unit: str) -> None:
     changelog.changes_between(unit * 60_000, "0.1.0", "2.0.0", "")

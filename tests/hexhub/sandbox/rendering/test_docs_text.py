@@ -1,4 +1,4 @@
-"""Documentation for programs: content without menus, code with its language, one function alone."""
+"""Converting documentation pages and single functions to Markdown."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def entry(page: str, reference: str) -> str:
     return to_markdown(found.html)
 
 
-def test_a_page_is_its_content() -> None:
+def test_markdown_conversion_omits_navigation_and_footer() -> None:
     text = to_markdown(PAGE)
     assert text.startswith("# Acme\n\n# a(b)\n\nFirst, [see B](B.html).\n\n```elixir\na(1)\n```\n")
     assert "Menu" not in text
@@ -29,7 +29,7 @@ def test_a_page_is_its_content() -> None:
 @pytest.mark.parametrize(
     ("anchor", "said", "other"), [("a/1", "First", "Second"), ("<>/2", "Second", "First")]
 )
-def test_one_function_alone(anchor: str, said: str, other: str) -> None:
+def test_an_anchor_extracts_only_its_function(anchor: str, said: str, other: str) -> None:
     text = entry(PAGE, anchor)
     assert said in text
     assert other not in text
@@ -40,7 +40,7 @@ def test_missing_entry_is_not_found() -> None:
         entry(PAGE, "c/3")
 
 
-def test_an_anchor_of_other_generators_has_its_surroundings() -> None:
+def test_an_edoc_anchor_extracts_its_enclosing_block() -> None:
     page = '<body><div><h3 id="f-1">f/1</h3><p>Of EDoc.</p></div><p>Else</p></body>'
     assert entry(page, "f-1") == "### f/1\n\nOf EDoc.\n"
 

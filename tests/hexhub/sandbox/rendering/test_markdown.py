@@ -1,4 +1,4 @@
-"""What GitHub and ExDoc render is rendered here too."""
+"""Rendering of GitHub and ExDoc Markdown extensions."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def html(text: str) -> str:
     return readme.render(text, "README.md", "/files", "/raw").html
 
 
-def test_alerts_bare_links_and_aligned_tables() -> None:
+def test_alerts_bare_links_and_aligned_tables_are_rendered() -> None:
     made = html("> [!WARNING]\n> Mind https://example.org/a.\n\n| a | b |\n|:-:|--:|\n| 1 | 2 |\n")
     assert '<div class="markdown-alert markdown-alert-warning">' in made
     assert '<a href="https://example.org/a"' in made
@@ -22,7 +22,7 @@ def test_alerts_bare_links_and_aligned_tables() -> None:
     assert '<td align="right">2</td>' in made
 
 
-def test_boxes_of_ex_doc_and_no_attributes_as_text() -> None:
+def test_ex_doc_admonitions_render_without_attribute_markup() -> None:
     made = html(
         "> #### Good to know {: .info}\n>\n> It *works*.\n\n## Use {: #use .tabset}\n\nSee\n{: .x}\n"
     )
@@ -33,20 +33,20 @@ def test_boxes_of_ex_doc_and_no_attributes_as_text() -> None:
     assert "{:" not in made
 
 
-def test_terms_of_elixir_are_no_attributes() -> None:
+def test_elixir_tuples_are_not_parsed_as_attributes() -> None:
     made = html("It returns {:ok}\n\n## Or {:error, reason}\n")
     assert "It returns {:ok}<" in made
     assert "Or {:error, reason}<" in made
 
 
-def test_names_of_emoji_outside_of_code() -> None:
+def test_emoji_shortcodes_are_replaced_outside_code() -> None:
     made = html("# :rocket: Start\n\n:tada: `:tada:` :+1: :no_such_name: 10:30:12\n")
     assert "🚀 Start</h2>" in made
     assert 'id="readme-rocket-start"' in made
     assert "🎉 <code>:tada:</code> 👍 :no_such_name: 10:30:12" in made
 
 
-def test_footnotes_lead_there_and_back() -> None:
+def test_footnote_links_and_backlinks_resolve() -> None:
     made = html("One[^a] and two[^b].\n\n[^a]: First.\n[^b]: Second.\n")
     ids = set(re.findall(r'id="([^"]+)"', made))
     links = re.findall(r'href="#([^"]+)"', made)
@@ -60,7 +60,7 @@ def test_each_block_has_the_direction_of_its_text() -> None:
         assert re.search(rf'<{block} (?:[^>]* )?dir="auto"', made), block
 
 
-def test_a_diagram_is_a_picture_that_runs_nothing() -> None:
+def test_a_mermaid_diagram_is_rendered_as_an_inert_image() -> None:
     pytest.importorskip("merman")
     made = html("```mermaid\nflowchart LR\n  A[One & only] --> B\n```\n\nafter\n")
     picture = re.search(r'<img src="data:image/svg\+xml;base64,([^"]+)"', made)
@@ -70,7 +70,7 @@ def test_a_diagram_is_a_picture_that_runs_nothing() -> None:
     assert "after" in made
 
 
-def test_what_cannot_be_drawn_stays_text(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unrenderable_diagram_is_shown_as_source(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "nonsense &lt;script&gt;" in html("```mermaid\nnonsense <script>\n```\n")
     monkeypatch.setattr(diagram, "_engine", lambda: None)
     made = html("```mermaid\nflowchart LR\n  A --> B\n```\n")

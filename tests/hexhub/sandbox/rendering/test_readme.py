@@ -1,4 +1,4 @@
-"""READMEs of strangers as HTML."""
+"""Sanitization and resource limits for untrusted READMEs."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def html(text: str, path: str = "README.md") -> str:
         '<noscript><p title="</noscript><img src=x onerror=alert(1)>">',
     ],
 )
-def test_nothing_that_runs_or_reaches_out_is_left(evil: str) -> None:
+def test_scripts_styles_and_embedded_content_are_removed(evil: str) -> None:
     made = html(f"before\n\n{evil}\n\nafter").lower()
     for trace in ("<script", "<style", "<svg", "<iframe", "<form", "<button", "<base", "<meta"):
         assert trace not in made
@@ -62,7 +62,7 @@ def test_pictures_come_from_the_package_and_others_become_links() -> None:
     assert 'href="https://img.example.org/b.svg"' in made
 
 
-def test_pictures_of_other_hosts_are_numbered_where_the_hub_fetches_them() -> None:
+def test_external_images_get_a_limited_number_of_proxy_urls() -> None:
     text = (
         "![a](https://one.example.org/a.svg) ![b](logo.png) [![c](//two.example.org/c.png)](x)\n\n"
         '<img src="HTTP://three.example.org/d.png" width=40 onerror=1> <img src="data:image/png,x">'
@@ -85,7 +85,7 @@ def test_pictures_of_other_hosts_are_numbered_where_the_hub_fetches_them() -> No
 @pytest.mark.parametrize(
     "address", ["//example.org/x.png", "\\\\example.org\\x.png", "HTTPS://example.org/x.png"]
 )
-def test_no_spelling_of_another_host_loads_a_picture(address: str) -> None:
+def test_external_image_urls_are_never_loaded_directly(address: str) -> None:
     assert "<img" not in html(f'<img src="{address}" alt="x">')
 
 
@@ -95,24 +95,24 @@ def test_relative_links_stay_inside_the_package() -> None:
     assert 'href="/packages/a/1.0.0/files/etc/passwd"' in made
 
 
-def test_ids_of_a_readme_cannot_be_those_of_the_page() -> None:
+def test_readme_ids_are_prefixed_to_avoid_collisions() -> None:
     made = html("# Search\n\n<a id='search' name='hits'></a> [up](#search)")
     assert 'id="search"' not in made
     assert 'href="#readme-search"' in made
 
 
-def test_only_classes_of_highlighting_are_kept() -> None:
+def test_only_syntax_highlighting_classes_are_retained() -> None:
     made = html("<span class='button danger k'>a</span>\n\n```elixir\ndef a, do: 1\n```")
     assert "button" not in made
     assert '<span class="kd">def</span>' in made
 
 
-def test_a_readme_that_is_no_markdown_is_shown_as_it_is() -> None:
+def test_a_plain_text_readme_is_escaped_and_preformatted() -> None:
     assert "<pre" in html("# <b>a</b>", "README.txt")
     assert "&lt;b&gt;" in html("# <b>a</b>", "README.txt")
 
 
-def test_brackets_without_an_end_are_text_and_so_are_all_behind_too_many() -> None:
+def test_unmatched_brackets_are_text_and_too_many_disable_links() -> None:
     link = "[a](b.md)"
     some = html("[ ![ ^[ " * 20 + f"\n\n{link} ^[a note]")
     assert "[ ![ ^[" in some
@@ -138,9 +138,7 @@ SLOW = "![" * 100_000
 EVIL = VALUES | {"max_wait_s": 0.0, "account": "evil", "text": SLOW}
 
 
-async def test_work_that_takes_too_long_is_given_up_and_the_next_is_done(
-    rendering: Renderer, timings
-) -> None:
+async def test_a_timed_out_render_does_not_block_the_next(rendering: Renderer, timings) -> None:
     timings.render_s = 0.03  # reached within the wall-clock timeout, even on a busy machine
     for _ in range(2):
         with pytest.raises(RenderLimitExceeded, match="too long"):
@@ -149,7 +147,7 @@ async def test_work_that_takes_too_long_is_given_up_and_the_next_is_done(
     assert "<em>" in drawn
 
 
-async def test_slow_work_is_not_waited_for_and_never_comes_before_others(
+async def test_slow_renders_of_one_account_do_not_starve_another(
     rendering: Renderer,
 ) -> None:
     for number in range(7):
@@ -161,7 +159,7 @@ async def test_slow_work_is_not_waited_for_and_never_comes_before_others(
     assert len(rendering._pool._quick._waiting["evil"]) >= 4
 
 
-async def test_one_account_cannot_take_all_places(rendering: Renderer) -> None:
+async def test_the_render_queue_is_limited_per_account(rendering: Renderer) -> None:
     refused = 0
     for number in range(ACCOUNT_WAITING_MAX + 3):
         with pytest.raises(RenderPending) as raised:
@@ -172,20 +170,20 @@ async def test_one_account_cannot_take_all_places(rendering: Renderer) -> None:
 
 @pytest.mark.release
 @pytest.mark.parametrize("unit", ["<div>", "<!--", "<?", "<!x ", "<ul><li>", "<b><i>"])
-def test_deep_and_endless_markup_is_drawn_in_time_that_grows_with_it(unit: str) -> None:
+def test_deep_or_unterminated_markup_renders_with_bounded_depth(unit: str) -> None:
     """Elements beyond a depth are left out; what takes no end is not looked through again."""
     made = html("before\n\n" + unit * 60_000)
     assert "before" in made
     assert made.count("<div>") <= readme.DEPTH_MAX
 
 
-def test_a_long_list_without_end_tags_is_whole() -> None:
+def test_a_long_list_without_end_tags_retains_every_item() -> None:
     made = html("<ul>" + "<li>a" * 300 + "</ul><p>one<p>two")
     assert made.count("<li>") == 300
     assert "two" in made
 
 
-async def test_differences_come_as_numbered_lines(rendering: Renderer) -> None:
+async def test_diff_hunks_have_line_numbers(rendering: Renderer) -> None:
     (hunk,) = await rendering.render(("d",), "changes", max_wait_s=60, old="a\nb\n", new="a\nc\n")
     assert hunk["lines"] == [[" ", 1, 1, "a"], ["-", 2, 0, "b"], ["+", 0, 2, "c"]]
 
@@ -198,7 +196,7 @@ async def test_source_is_highlighted_line_by_line(rendering: Renderer) -> None:
 
 
 @pytest.mark.parametrize("has_proc", [True, False])
-async def test_a_task_without_a_processor_is_not_taken_for_a_slow_one(
+async def test_cpu_starvation_is_distinguished_from_a_slow_task(
     has_proc, monkeypatch, tmp_path
 ) -> None:
     if not has_proc:

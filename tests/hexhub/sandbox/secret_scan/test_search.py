@@ -1,4 +1,4 @@
-"""What looks like a credential is found, in whichever file and at whichever place; what is none is not."""
+"""Secret detection, finding locations and exemptions."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_there_is_one_rule_of_each_kind() -> None:
 
 
 @pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.kind)
-def test_what_a_rule_describes_is_found(rule: Rule) -> None:
+def test_each_rule_detects_its_credential_format(rule: Rule) -> None:
     chance = random.Random(7)
     text = "\n".join(f"config {matching(rule.pattern, chance)}\n" for _ in range(20))
     assert rule.kind in {each.kind for each in found(file=text.encode())}
@@ -57,11 +57,11 @@ def test_what_a_rule_describes_is_found(rule: Rule) -> None:
         '@doc "the password is sent as `Authorization: Basic dXNlcjpwYXNz`"',
     ],
 )
-def test_ordinary_text_is_no_credential(text: str) -> None:
+def test_ordinary_text_has_no_findings(text: str) -> None:
     assert found(file=text.encode()) == ()
 
 
-def test_a_place_is_the_file_and_the_line() -> None:
+def test_a_finding_has_its_file_and_line() -> None:
     text = b"one\ntwo\n  key = " + token() + b"\n"
     assert found(a=b"nothing\n", b=text, c=b"") == (Match("b", 3, "GitHub token"),)
 
@@ -73,7 +73,7 @@ def test_a_credential_across_two_windows_is_found_once(at: int) -> None:
     assert said == (Match("file", at // 100 + 1, "GitHub token"),)
 
 
-def test_nothing_matches_from_one_file_into_the_next() -> None:
+def test_a_match_never_spans_two_files() -> None:
     whole = token()
     assert found(a=whole[:20], b=whole[20:]) == ()
 
@@ -81,12 +81,12 @@ def test_nothing_matches_from_one_file_into_the_next() -> None:
 @pytest.mark.parametrize(
     "name", ["config/prod.secret.exs", ".env", "priv/.env.production", "id_ed25519", "a/cert.p12"]
 )
-def test_some_files_are_told_by_their_name(name: str) -> None:
+def test_sensitive_files_are_detected_by_name(name: str) -> None:
     (each,) = found(**{name: b"import Config\n"})
     assert (each.file, each.line) == (name, 0)
 
 
-def test_a_package_exempts_files_as_hex_writes_it() -> None:
+def test_package_metadata_exempts_files_from_the_scan() -> None:
     files = {"test/fixtures/a/key.ex": token(1), "lib/a.ex": token(2)}
     plain = process.scan(package("pine", "1.0.0"))
     assert plain.keys() == {"found", "ignore", "ignored", "candidates", "overflowed"}

@@ -1,4 +1,4 @@
-"""Texts that look like credentials, made from the rules that find them: none is one of somebody."""
+"""Generates fake credentials from the scanner's patterns."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who gets which answer from each endpoint: docs/contributing/protocol/api.md#access-by-endpoint, by kind of caller."""
+"""Statuses by endpoint and caller, from docs/contributing/protocol/api.md#access-by-endpoint."""
 
 from __future__ import annotations
 
@@ -396,7 +396,7 @@ PUBLISH = NO_WRITE | {"organization": 201}
 
 
 @pytest.mark.parametrize("name", CALLERS)
-async def test_who_may_publish_a_new_package_by_the_route_that_reads_its_name(
+async def test_publishing_a_new_package_enforces_each_callers_permissions(
     callers: dict[str, Person], name: str
 ) -> None:
     answer = await callers[name].publish(package(f"new_{name}"))
@@ -413,7 +413,7 @@ async def test_who_may_publish_a_new_package_by_the_route_that_reads_its_name(
         ("owner", 422),
     ],
 )
-async def test_that_route_judges_the_tarball_before_it_judges_the_caller(
+async def test_publish_validates_the_tarball_before_package_permissions(
     callers: dict[str, Person], name: str, status: int
 ) -> None:
     answer = await callers[name].publish(b"no tarball")
@@ -432,7 +432,7 @@ async def test_that_route_judges_the_tarball_before_it_judges_the_caller(
         ("reader", 401),
     ],
 )
-async def test_who_may_replace_by_the_route_that_reads_the_name(
+async def test_replacing_a_release_enforces_each_callers_permissions(
     callers: dict[str, Person], name: str, status: int
 ) -> None:
     assert (await callers[name].publish(package("acorn"))).status == status
@@ -442,14 +442,14 @@ async def test_who_may_replace_by_the_route_that_reads_the_name(
     ("name", "status"),
     [("member", 403), ("stranger", 404), ("writer", 201), ("organization", 201), ("nobody", 401)],
 )
-async def test_who_may_publish_to_a_private_repository(
+async def test_private_publishing_enforces_each_callers_permissions(
     callers: dict[str, Person], name: str, status: int
 ) -> None:
     answer = await callers[name].publish(package(f"own_{name}"), repository="forest")
     assert answer.status == status
 
 
-async def test_a_key_for_a_package_cannot_bring_it_back(hub: TestHub) -> None:
+async def test_a_package_key_cannot_recreate_its_deleted_package(hub: TestHub) -> None:
     """Not even when it was there: what comes back may be someone else's."""
     mara = await hub.key("mara", "api")
     await mara.publish(package("gone"))
@@ -462,7 +462,7 @@ async def test_a_key_for_a_package_cannot_bring_it_back(hub: TestHub) -> None:
         assert (answer.status, answer.value["message"]) == (401, NOT_AUTHORIZED)
 
 
-async def test_a_disabled_account_is_out_at_once(hub: TestHub) -> None:
+async def test_a_disabled_account_is_rejected_immediately(hub: TestHub) -> None:
     otto = await hub.user("gone_otto", password="a good password")
     assert (await otto.get("/api/users/me")).status == 200
     by_password = hub.basic("gone_otto", "a good password")

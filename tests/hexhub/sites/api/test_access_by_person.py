@@ -1,4 +1,4 @@
-"""The same table for passwords and access tokens: they are the owner, within what they carry."""
+"""Passwords and access tokens have their owner's access, limited by their scopes."""
 
 from __future__ import annotations
 
@@ -59,13 +59,15 @@ async def each(person: Person) -> list[tuple[Row, Answer]]:
     return [(row, await _ask(person, row)) for row in TABLE]
 
 
-async def test_a_password_is_its_owner_but_no_key(people: dict[str, Person]) -> None:
+async def test_a_password_has_its_owners_access_except_for_key_checks(
+    people: dict[str, Person],
+) -> None:
     for row, answer in await each(people["password"]):
         expected = 401 if row.path.startswith("/api/auth") else of_owner(row)
         assert answer.status == expected, row
 
 
-async def test_a_reading_token_reads(people: dict[str, Person]) -> None:
+async def test_a_read_token_can_read_but_not_write(people: dict[str, Person]) -> None:
     for row, answer in await each(people["reading token"]):
         if row.path.startswith("/api/auth"):
             assert answer.status == 204
@@ -77,7 +79,7 @@ async def test_a_reading_token_reads(people: dict[str, Person]) -> None:
             assert answer.status == of_owner(row), row
 
 
-async def test_a_fetching_token_does_nothing_on_the_api(people: dict[str, Person]) -> None:
+async def test_a_repository_token_has_no_api_permissions(people: dict[str, Person]) -> None:
     for row, answer in await each(people["fetching token"]):
         assert answer.status == (of_owner(row) if asks_nothing(row) else 401), row
 

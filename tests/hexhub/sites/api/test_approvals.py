@@ -1,4 +1,4 @@
-"""Releases that wait for approval: nowhere to be had before it, everywhere after it."""
+"""Staging, approving and rejecting releases."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ async def everywhere(hub: TestHub, reader: Person) -> str:
     return said.decode("latin-1")
 
 
-async def test_a_release_is_nowhere_until_somebody_approves_it(
+async def test_a_staged_release_is_hidden_until_it_is_approved(
     hub: TestHub, mara: Person, olaf: Approver
 ) -> None:
     answer = await mara.publish(package("core", "1.1.0"), repository="acme")
@@ -143,7 +143,7 @@ async def test_old_clients_get_no_message_that_crashes_them(
 
 
 @private_and_public
-async def test_who_published_it_does_not_approve_it(
+async def test_publishers_and_non_owners_cannot_approve_a_release(
     hub: TestHub, mara: Person, olaf: Approver, core
 ) -> None:
     await olaf.person.publish(package("core", "1.1.0"), repository=core.repository)
@@ -202,7 +202,7 @@ async def test_key_creator_cannot_approve(hub, mara, olaf, exchanged, core):
 
 
 @private_and_public
-async def test_two_people_approve_and_a_new_tarball_begins_anew(
+async def test_a_new_tarball_resets_the_two_required_approvals(
     hub: TestHub, mara: Person, olaf: Approver, core
 ) -> None:
     tomas = await approver(hub, "tomas")
@@ -228,7 +228,7 @@ async def admin(hub: TestHub, name: str) -> None:
 
 
 @private_and_public
-async def test_a_release_is_withdrawn_rejected_or_forgotten(
+async def test_a_staged_release_is_deleted_on_withdrawal_rejection_or_expiry(
     hub: TestHub, mara: Person, olaf: Approver, core
 ) -> None:
     for end in ("revert", "reject", "age"):
@@ -250,7 +250,7 @@ async def test_a_release_is_withdrawn_rejected_or_forgotten(
         assert (await mara.get(f"{core.api}/releases/1.0.0")).status == 200
 
 
-async def test_a_dependency_that_waits_is_told_at_the_approval(
+async def test_approval_fails_while_a_dependency_is_staged(
     hub: TestHub, mara: Person, olaf: Approver
 ) -> None:
     needs = {"base": Requirement("~> 1.0", repository="acme")}
@@ -264,7 +264,7 @@ async def test_a_dependency_that_waits_is_told_at_the_approval(
     assert (await olaf(CORE)).status == 200
 
 
-async def test_a_package_of_everybody_asks_for_approval_too(hub: TestHub, olaf: Approver) -> None:
+async def test_a_public_package_can_require_approval(hub: TestHub, olaf: Approver) -> None:
     anna = await hub.user("anna")
     assert (await anna.publish(package("pine", "1.0.0"))).status == 201
     assert (await anna.put("/api/packages/pine/owners/olaf", {"level": "full"})).status == 204
@@ -279,7 +279,7 @@ async def test_a_package_of_everybody_asks_for_approval_too(hub: TestHub, olaf: 
 
 
 @private_and_public
-async def test_a_page_shows_what_changed_and_takes_the_decision(
+async def test_the_review_page_shows_changes_and_accepts_an_approval(
     hub: TestHub, mara: Person, olaf: Approver, core
 ) -> None:
     files = {
@@ -348,7 +348,7 @@ async def test_the_organization_lists_a_staged_release_and_notifies_approvers(
 
 
 @only_public
-async def test_an_owner_outside_the_organization_has_no_say(hub, mara, core):
+async def test_an_owner_outside_the_organization_cannot_approve_or_change_rules(hub, mara, core):
     guest, release = await approver(hub, "guest"), f"{core.api}/releases/1.1.0"
     await mara.put(f"{core.api}/owners/guest", {"level": "full"})
     await core.publish(mara, package("core", "1.1.0"))

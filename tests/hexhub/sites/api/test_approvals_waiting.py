@@ -257,7 +257,7 @@ async def test_no_result_is_stored_beside_an_older_member(client, olaf, monkeypa
 
 
 @private_and_public
-async def test_other_callers_cannot_tell_that_a_release_is_staged(hub, client, mara, olaf, ci):
+async def test_other_callers_cannot_detect_a_staged_release(hub, client, mara, olaf, ci):
     reader = await hub.user("rita")
     assert (
         await mara.post("/api/orgs/acme/members", {"name": "rita", "role": "read"})

@@ -18,7 +18,7 @@ async def actions(who: Person, path: str) -> list[str]:
     return [entry["action"] for entry in answer.value]
 
 
-async def test_a_publisher_finds_what_they_did_newest_first(hub: TestHub, mara: Person) -> None:
+async def test_a_user_audit_log_lists_actions_newest_first(hub: TestHub, mara: Person) -> None:
     await mara.publish(acorn())
     await mara.post("/api/packages/acorn/releases/1.0.0/retire", {"reason": "security"})
     await mara.delete("/api/packages/acorn/releases/1.0.0/retire")
@@ -59,7 +59,9 @@ async def test_the_log_of_a_public_package_is_public(hub: TestHub, mara: Person)
     assert entries[1]["params"]["level"] == "maintainer"
 
 
-async def test_publishers_and_private_history_are_for_owners(hub: TestHub, mara: Person) -> None:
+async def test_only_owners_see_publisher_events_and_private_history(
+    hub: TestHub, mara: Person
+) -> None:
     await hub.organization("forest", mara)
     await mara.publish(acorn("0.9.0"), repository="forest")
     store, now = hub.hub.store, hub.hub.now
@@ -114,7 +116,7 @@ async def test_a_refused_change_leaves_no_record(hub: TestHub, mara: Person) -> 
     assert await actions(mara, "/api/users/me/audit-logs") == before
 
 
-async def test_pages_end_with_an_empty_one(hub: TestHub, mara: Person) -> None:
+async def test_audit_pagination_ends_with_an_empty_page(hub: TestHub, mara: Person) -> None:
     for _ in range(101):
         await mara.post("/api/keys", {"name": "many"})
 

@@ -74,7 +74,7 @@ def test_package_urls_are_canonical() -> None:
         assert PackageURL.from_string(each.purl).to_string() == each.purl
 
 
-def test_every_id_that_we_write_is_one_to_cyclonedx() -> None:
+def test_every_emitted_license_id_is_valid_in_cyclonedx() -> None:
     """Its schema lists them, and refuses a bill with another."""
     licenses = [sbom.cyclonedx_license(text) for text in sorted(spdx.ids())]
     bill = {

@@ -102,7 +102,7 @@ async def test_golden_archives_are_taken_or_refused(
 
 
 @pytest.mark.parametrize("body", [b"", b"x", b"\x1f\x8b", b"\x1f\x8b" + bytes(100), bytes(5000)])
-async def test_what_is_no_archive_is_a_validation_error(
+async def test_an_invalid_docs_archive_is_422(
     hub: TestHub, mara: Person, name: str, body: bytes
 ) -> None:
     await mara.publish(package(name))

@@ -1,4 +1,4 @@
-"""Archives at readable addresses: `curl -O` gets them as they are, without following anything."""
+"""The API serves archives without a redirect, so `curl -O` works."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
 
 
 @pytest.mark.parametrize("path", FORMS)
-async def test_an_archive_is_answered_and_not_pointed_at(acorn: Person, path: str) -> None:
+async def test_downloads_return_the_archive_without_a_redirect(acorn: Person, path: str) -> None:
     tarball = await acorn.get(f"{path}/releases/1.0.0/download")
     archive = await acorn.get(f"{path}/releases/1.0.0/docs/download")
 
@@ -45,7 +45,7 @@ async def test_a_download_is_counted_each_time(hub: TestHub, acorn: Person) -> N
     assert (await acorn.get("/api/packages/acorn/releases/1.0.0")).value["downloads"] == 3
 
 
-async def test_what_is_not_there_or_not_theirs_is_404(hub: TestHub, acorn: Person) -> None:
+async def test_a_missing_or_inaccessible_download_is_404(hub: TestHub, acorn: Person) -> None:
     for path in (
         "/api/packages/acorn/releases/2.0.0",
         "/api/repos/forest/packages/acorn/releases/1.0.0",

@@ -1,4 +1,4 @@
-"""The set-up of the hub by the API, as a pipeline uses it."""
+"""Planning and applying the hub configuration through the API."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ async def test_a_pull_request_plans_and_a_merge_applies(hub: TestHub, pipeline: 
     assert again.value == {"changes": []}
 
 
-async def test_the_audit_log_says_who_applied_it(hub: TestHub, pipeline: Person) -> None:
+async def test_an_apply_is_attributed_to_the_key_owner(hub: TestHub, pipeline: Person) -> None:
     assert (await pipeline.put(PATH, data=FILE)).status == 200
     mara = await hub.key("mara", "api")
     records = (await mara.get("/api/users/me/audit-logs")).value
@@ -65,20 +65,22 @@ async def test_the_audit_log_says_who_applied_it(hub: TestHub, pipeline: Person)
         (b"hooks: {a: {url: {env: NONE}}}", "the variable NONE is not set"),
     ],
 )
-async def test_a_wrong_file_is_refused(pipeline: Person, data: bytes, said: str) -> None:
+async def test_an_invalid_configuration_is_422_and_changes_nothing(
+    pipeline: Person, data: bytes, said: str
+) -> None:
     refused = await pipeline.put(PATH, data=data)
     assert (refused.status, said in json.dumps(refused.value)) == (422, True), refused.value
     assert (await pipeline.get(PATH)).value == {}
 
 
-async def test_what_is_neither_yes_nor_no_changes_nothing(pipeline: Person) -> None:
+async def test_an_invalid_boolean_parameter_is_400_and_changes_nothing(pipeline: Person) -> None:
     for name in ("plan", "prune"):
         refused = await pipeline.put(f"{PATH}?{name}=maybe", data=b"rules: [deny oak]")
         assert (refused.status, refused.errors) == (400, {name: "must be true or false"})
     assert (await pipeline.get(PATH)).value == {}
 
 
-async def test_a_key_cannot_make_a_stronger_one(hub: TestHub, pipeline: Person) -> None:
+async def test_an_api_key_cannot_create_a_hub_key(hub: TestHub, pipeline: Person) -> None:
     mara, wanted = await hub.key("mara", "api"), [{"domain": "hub"}]
     refused = await mara.post("/api/keys", {"name": "more", "permissions": wanted})
     assert refused.status == 403

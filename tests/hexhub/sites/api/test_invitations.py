@@ -1,4 +1,4 @@
-"""Invitations by the API: made and withdrawn by administrators, mailed where mail can be sent."""
+"""Creating, emailing and withdrawing invitations through the API."""
 
 from __future__ import annotations
 
@@ -22,7 +22,9 @@ async def mara(hub: TestHub) -> Person:
     return mara
 
 
-async def test_an_administrator_invites_and_withdraws(hub: TestHub, mara: Person) -> None:
+async def test_an_administrator_creates_and_withdraws_an_invitation(
+    hub: TestHub, mara: Person
+) -> None:
     made = await mara.post(PATH, {"email": "nia@example.org", "role": "write"})
     assert made.status == 201
     link = urlsplit(made.value["link"])
@@ -34,7 +36,9 @@ async def test_an_administrator_invites_and_withdraws(hub: TestHub, mara: Person
     assert (await mara.delete(f"{PATH}/nia@example.org")).status == 404
 
 
-async def test_what_cannot_be_is_refused(hub: TestHub, mara: Person) -> None:
+async def test_an_invalid_or_unauthorized_invitation_is_rejected(
+    hub: TestHub, mara: Person
+) -> None:
     assert list((await mara.post(PATH, {"email": "nobody"})).errors) == ["email"]
     assert list((await mara.post(PATH, {"email": ["x"]})).errors) == ["email"]
     assert list((await mara.post(PATH, {"email": "mara@example.org"})).errors) == ["email"]
@@ -43,7 +47,7 @@ async def test_what_cannot_be_is_refused(hub: TestHub, mara: Person) -> None:
     assert (await tomas.post(PATH, {"email": "a@b.org"})).status == 404
 
 
-async def test_a_mail_has_the_link_and_the_answer_has_not(tmp_path: Path) -> None:
+async def test_an_emailed_invitation_link_is_omitted_from_the_response(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, smtp_url="smtp://127.0.0.1:1") as hub:
         mara = await hub.user("mara")
         await hub.organization("acme", mara)

@@ -1,4 +1,4 @@
-"""API keys: make, list, show, revoke, use."""
+"""Creating, listing, using and revoking API keys."""
 
 from __future__ import annotations
 
@@ -35,9 +35,7 @@ async def test_a_new_key_works_and_its_secret_is_never_shown_again(
     assert [entry["name"] for entry in listed if entry["authing_key"]] == ["test"]
 
 
-async def test_names_are_made_unique_by_the_highest_number_plus_one(
-    mara: Person, name: str
-) -> None:
+async def test_a_duplicate_key_name_gets_the_next_numeric_suffix(mara: Person, name: str) -> None:
     names = [(await _make(mara, name)).value["name"] for _ in range(3)]
     assert names == [name, f"{name}-2", f"{name}-3"]
     await mara.delete(f"/api/keys/{name}-2")
@@ -48,7 +46,7 @@ async def test_names_are_made_unique_by_the_highest_number_plus_one(
     assert (await _make(mara, name)).value["name"] == f"{name}-8"
 
 
-async def test_names_of_one_owner_do_not_matter_to_another(
+async def test_different_owners_can_use_the_same_key_name(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     otto = await hub.user(name)
@@ -78,7 +76,7 @@ async def test_names_of_one_owner_do_not_matter_to_another(
         ),
     ],
 )
-async def test_permissions_that_may_be_asked_for(
+async def test_valid_key_permissions_are_accepted(
     mara: Person, name: str, sent: object, kept: list[tuple[str, str | None]]
 ) -> None:
     for way in (
@@ -120,7 +118,7 @@ NO_PACKAGE = "you do not have access to this package"
         ([{"domain": "api"}] * 1000, "should have at most 100 item(s)"),
     ],
 )
-async def test_permissions_that_may_not(
+async def test_invalid_key_permissions_are_422(
     mara: Person, name: str, sent: object, errors: object
 ) -> None:
     answer = await mara.post("/api/keys", {"name": name, "permissions": sent})
@@ -154,13 +152,17 @@ async def others(hub: TestHub, mara: Person) -> Person:
         ("🌳" * 128, "should be at most 255 byte(s)"),
     ],
 )
-async def test_a_name_is_needed(mara: Person, given: object, problem: str) -> None:
+async def test_a_missing_or_invalid_key_name_is_422(
+    mara: Person, given: object, problem: str
+) -> None:
     answer = await _make(mara, given)
     assert (answer.status, answer.errors) == (422, {"name": problem})
 
 
 @pytest.mark.parametrize("given", ["a b", "ü", "🌳" * 63, "a.b", "a%2Fb", "{}", "é-2"])
-async def test_any_other_text_is_a_name_and_is_found_again(mara: Person, given: str) -> None:
+async def test_a_key_with_an_unusual_name_can_be_fetched_and_deleted(
+    mara: Person, given: str
+) -> None:
     made = await _make(mara, given)
     assert made.status == 201
     path = made.value["url"].removeprefix("http://localhost:4000")
@@ -169,7 +171,7 @@ async def test_any_other_text_is_a_name_and_is_found_again(mara: Person, given: 
     assert (await mara.delete(path)).status == 200
 
 
-async def test_a_key_that_was_revoked_by_a_clock_ahead_is_so_for_one_behind(
+async def test_a_key_stays_revoked_when_the_clock_moves_back(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     secret = (await _make(mara, name, {"domain": "api"})).value["secret"]
@@ -182,7 +184,9 @@ async def test_a_key_that_was_revoked_by_a_clock_ahead_is_so_for_one_behind(
     assert (await holder.get("/api/users/me")).status == 401
 
 
-async def test_revoking_answers_the_key_and_ends_it(hub: TestHub, mara: Person, name: str) -> None:
+async def test_revoking_a_key_returns_it_and_invalidates_it(
+    hub: TestHub, mara: Person, name: str
+) -> None:
     key = Person(hub, None, (await _make(mara, name)).value["secret"])
     assert (await key.get("/api/users/me")).status == 200
     answer = await mara.delete(f"/api/keys/{name}")
@@ -203,7 +207,7 @@ async def test_a_key_may_revoke_itself(hub: TestHub, mara: Person, name: str) ->
     assert (await key.get("/api/keys")).status == 401
 
 
-async def test_revoking_all_answers_the_key_that_asked(hub: TestHub, name: str) -> None:
+async def test_revoking_all_keys_returns_the_authenticating_key(hub: TestHub, name: str) -> None:
     person = await hub.user(name)
     second = Person(hub, None, (await _make(person, "second")).value["secret"])
     answer = await second.request("DELETE", "/api/keys", headers={"Accept": ERLANG})
@@ -214,7 +218,7 @@ async def test_revoking_all_answers_the_key_that_asked(hub: TestHub, name: str) 
         assert (await key.get("/api/keys")).value["message"] == "API key revoked"
 
 
-async def test_revoking_all_by_password_answers_null(hub: TestHub, name: str) -> None:
+async def test_revoking_all_keys_with_a_password_returns_null(hub: TestHub, name: str) -> None:
     person = await hub.user(name, password="a good password")
     by_password = hub.basic(name, "a good password")
     answer = await by_password.delete("/api/keys")
@@ -223,7 +227,7 @@ async def test_revoking_all_by_password_answers_null(hub: TestHub, name: str) ->
     assert (await by_password.get("/api/keys")).value == []
 
 
-async def test_keys_can_be_made_by_password(hub: TestHub, name: str) -> None:
+async def test_a_key_can_be_created_with_basic_authentication(hub: TestHub, name: str) -> None:
     await hub.user(name, password="a good password")
     for who in (name, name.upper(), f"{name}@example.org", f"{name}@EXAMPLE.org"):
         made = await _make(hub.basic(who, "a good password"), "laptop")
@@ -232,7 +236,9 @@ async def test_keys_can_be_made_by_password(hub: TestHub, name: str) -> None:
 
 
 @pytest.mark.parametrize("password", ["", "wrong", "a good password ", "A good password"])
-async def test_a_wrong_password_makes_no_key(hub: TestHub, mara: Person, password: str) -> None:
+async def test_a_wrong_password_cannot_create_a_key(
+    hub: TestHub, mara: Person, password: str
+) -> None:
     hub.clock.ahead += 30 * hub.minute  # so many wrong ones at once would be too many
     for who in ("otto", "nobody_here", "a\0b", "x" * 600):
         refused = await _make(hub.basic(who, password), "laptop")
@@ -240,7 +246,7 @@ async def test_a_wrong_password_makes_no_key(hub: TestHub, mara: Person, passwor
         assert refused.value["message"] == "invalid username and password combination"
 
 
-async def test_a_key_may_expire(hub: TestHub, mara: Person, name: str) -> None:
+async def test_an_expired_key_is_rejected(hub: TestHub, mara: Person, name: str) -> None:
     soon = (hub.hub.now() + hub.minute).isoformat()
     made = await _make(mara, name, revoke_at=soon)
     key = Person(hub, None, made.value["secret"])
@@ -265,7 +271,7 @@ async def test_a_key_may_expire(hub: TestHub, mara: Person, name: str) -> None:
         ("9999-12-31T23:59:59-23:00", "is invalid"),
     ],
 )
-async def test_an_end_must_be_a_moment_to_come(
+async def test_a_key_expiry_must_be_a_future_timestamp(
     mara: Person, name: str, moment: object, problem: str
 ) -> None:
     answer = await _make(mara, name, revoke_at=moment)
@@ -298,7 +304,7 @@ async def test_keys_of_an_organization_are_its_own(
     assert (await key.get("/repos/forest/packages/oak")).status == 404
 
 
-async def test_an_organization_key_that_administers_may_make_others_of_its_organization(
+async def test_an_organization_admin_key_creates_keys_only_for_its_organization(
     hub: TestHub, mara: Person
 ) -> None:
     key = await hub.key("forest", "api", "organization", organization=True)

@@ -1,4 +1,4 @@
-"""What the API has clients print."""
+"""Notices and warnings that the API sends to Hex clients."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.hexhub.hubs import Answer, Person, TestHub
 from tests.support import packages
 
 
-async def test_a_key_that_expires_within_a_week_says_so(hub: TestHub, mara: Person) -> None:
+async def test_a_key_that_expires_within_a_week_gets_a_warning(hub: TestHub, mara: Person) -> None:
     at = hub.hub.now() + timedelta(days=8)
     soon = await hub.key("mara", "api", revoke_at=at)
     assert "X-Hex-Message" not in (await soon.get("/api/users/me")).headers
@@ -27,7 +27,7 @@ async def test_a_key_that_expires_within_a_week_says_so(hub: TestHub, mara: Pers
     assert "X-Hex-Message" not in (await mara.get("/api/users/me")).headers
 
 
-async def test_a_notice_comes_with_every_answer_until_it_is_cleared(hub: TestHub) -> None:
+async def test_every_response_has_the_notice_until_it_is_cleared(hub: TestHub) -> None:
     store, now = hub.hub.store, hub.hub.now()
     await store.transact(notices.put, OPERATOR, "down at 18:00", "fatal", now)
 
@@ -57,7 +57,7 @@ def advised(answer: Answer, words: str) -> bool:
 
 
 @pytest.mark.parametrize("prefix", ["/api", ""])
-async def test_a_retired_account_action_says_what_to_use_instead(
+async def test_a_deprecated_account_endpoint_names_its_replacement(
     hub: TestHub, mara: Person, prefix: str
 ) -> None:
     new = {"username": "oak", "email": "oak@example.org", "password": PASSWORD}
@@ -72,7 +72,7 @@ async def test_a_retired_account_action_says_what_to_use_instead(
     assert advised(registered, "ask an administrator")
 
 
-async def test_a_password_is_the_retired_way_to_a_key(hub: TestHub) -> None:
+async def test_creating_a_key_with_a_password_gets_a_deprecation_warning(hub: TestHub) -> None:
     oak = await hub.user("oak", password=PASSWORD)
     await hub.organization("forest", oak)
     basic = hub.basic("oak", PASSWORD)
@@ -87,7 +87,7 @@ async def test_a_password_is_the_retired_way_to_a_key(hub: TestHub) -> None:
     assert "X-Hex-Message" not in (await basic.get("/api/keys")).headers
 
 
-async def test_where_anyone_may_register_that_is_not_retired(tmp_path: Path) -> None:
+async def test_open_registration_has_no_deprecation_warning(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, registration="open") as hub:
         new = {"username": "oak", "email": "oak@example.org", "password": PASSWORD}
         answer = await hub.nobody.post("/api/users", new)
@@ -95,7 +95,9 @@ async def test_where_anyone_may_register_that_is_not_retired(tmp_path: Path) -> 
     assert "X-Hex-Message" not in answer.headers
 
 
-async def test_what_is_retired_comes_last(hub: TestHub, mara: Person) -> None:
+async def test_notices_and_expiry_warnings_override_deprecation_warnings(
+    hub: TestHub, mara: Person
+) -> None:
     soon = await hub.key("mara", "api", revoke_at=hub.hub.now() + timedelta(days=1))
     expiring = await soon.get("/api/users/mara/test")
     assert "expires on" in expiring.headers["X-Hex-Message"]
@@ -117,7 +119,7 @@ async def test_what_is_retired_comes_last(hub: TestHub, mara: Person) -> None:
         ("hex_core/0.15.0 hex/2.10.0 (elixir/1.14.0)", True),
     ],
 )
-async def test_a_client_that_the_header_crashes_is_told_in_the_body(
+async def test_clients_that_crash_on_the_message_header_get_it_in_the_body(
     hub: TestHub, client: str, told: bool
 ) -> None:
     await hub.user("oak", password=PASSWORD)
@@ -132,7 +134,7 @@ async def test_a_client_that_the_header_crashes_is_told_in_the_body(
     assert ("then run mix hex.user auth" in refused.value["message"]) is not told
 
 
-async def test_a_revoked_key_is_named_in_the_body_where_the_header_crashes(
+async def test_old_clients_get_the_revoked_key_message_in_the_body(
     hub: TestHub, mara: Person
 ) -> None:
     await hub.organization("forest", mara)
@@ -145,7 +147,7 @@ async def test_a_revoked_key_is_named_in_the_body_where_the_header_crashes(
     assert "X-Hex-Message" not in answer.headers
 
 
-async def test_a_publisher_reads_what_is_odd_about_a_tarball(mara: Person) -> None:
+async def test_a_publish_response_includes_tarball_warnings(mara: Person) -> None:
     for name in ("odd", "plain"):  # a first release has its own message
         await mara.publish(packages.tarball(name, "0.1.0", {"lib/a.ex": b""}))
     odd = {f"lib/{name}.ex": b"" for name in ("a", "A", "b", "B", "c", "C", "d", "D")}
@@ -159,7 +161,7 @@ async def test_a_publisher_reads_what_is_odd_about_a_tarball(mara: Person) -> No
     assert (plain.status, "X-Hex-Message" in plain.headers) == (201, False)
 
 
-async def test_a_client_that_the_header_crashes_publishes_an_odd_tarball(mara: Person) -> None:
+async def test_tarball_warnings_are_omitted_for_old_clients(mara: Person) -> None:
     odd = packages.tarball("odd", "1.0.0", {"lib/a.ex": b"", "lib/A.ex": b""})
     old = {"User-Agent": "Hex/2.2.2 (Elixir/1.18.0) (OTP/27)"}
     told = await mara.post("/api/publish", data=odd, headers=old)

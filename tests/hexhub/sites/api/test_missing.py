@@ -1,4 +1,4 @@
-"""Whoever mistypes a word of a command hears which one it was, and nothing of what is private."""
+"""A 404 names the missing resource without revealing private ones."""
 
 from __future__ import annotations
 
@@ -32,16 +32,16 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
         ("GET", "/api/nothing", "Page not found"),
     ],
 )
-async def test_the_wrong_word_is_named(acorn: Person, method: str, path: str, said: str) -> None:
+async def test_a_404_names_the_missing_path_component(
+    acorn: Person, method: str, path: str, said: str
+) -> None:
     data = package("elm") if method == "POST" else None
     answer = await acorn.request(method, path, data=data)
     assert answer.status == 404
     assert answer.value["message"].startswith(said)
 
 
-async def test_a_stranger_hears_the_same_of_what_is_private_and_what_is_not_there(
-    hub: TestHub, acorn: Person
-) -> None:
+async def test_private_and_missing_resources_have_the_same_404(hub: TestHub, acorn: Person) -> None:
     stranger = await hub.user("otto")
     for who in (stranger, hub.nobody):
         for path in ("", "/packages/oak", "/packages/oak/releases/1.0.0"):

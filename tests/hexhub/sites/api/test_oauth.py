@@ -1,4 +1,4 @@
-"""OAuth: every table of docs/contributing/protocol/api.md#oauth, and tokens that must not count."""
+"""OAuth as specified in docs/contributing/protocol/api.md#oauth, and invalid tokens."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def refused(answer: Answer, status: int, code: str, description: str) -> None:
 # Device authorization
 
 
-async def test_a_client_gets_codes_and_addresses(hub: TestHub) -> None:
+async def test_device_authorization_returns_codes_and_verification_urls(hub: TestHub) -> None:
     asked = await device(hub)
     assert re.fullmatch(r"[A-Za-z0-9_\-]{32}", asked["device_code"])
     assert re.fullmatch(r"[2-9BCDFGHJKLMNPQRSTVWXYZ]{8}", asked["user_code"])
@@ -57,7 +57,7 @@ async def test_a_client_gets_codes_and_addresses(hub: TestHub) -> None:
     assert (asked["expires_in"], asked["interval"]) == (600, 5)
 
 
-async def test_a_form_and_an_erlang_term_do_as_well_as_json(hub: TestHub) -> None:
+async def test_device_authorization_accepts_form_and_erlang_bodies(hub: TestHub) -> None:
     fields = {"client_id": MIX, "scope": "api repositories"}
     form = await hub.nobody.request(
         "POST",
@@ -83,7 +83,7 @@ async def test_a_form_and_an_erlang_term_do_as_well_as_json(hub: TestHub) -> Non
         ({"client_id": MIX, "scope": ["api"]}, 400, "invalid_scope", "Invalid scope"),
     ],
 )
-async def test_a_device_authorization_is_refused(
+async def test_an_invalid_device_authorization_request_is_refused(
     hub: TestHub, fields: Any, status: int, code: str, description: str
 ) -> None:
     refused(
@@ -91,7 +91,7 @@ async def test_a_device_authorization_is_refused(
     )
 
 
-async def test_a_client_without_the_grant_may_not_begin(hub: TestHub) -> None:
+async def test_a_client_without_the_device_grant_is_unauthorized(hub: TestHub) -> None:
     await hub.hub.store.transact(
         oauth_clients.put,
         OPERATOR,
@@ -120,7 +120,9 @@ async def test_the_name_of_a_device_becomes_one_printable_line(hub: TestHub) -> 
 # Polling
 
 
-async def test_polls_answer_what_clients_wait_for(hub: TestHub, mara: Person) -> None:
+async def test_polling_returns_pending_until_approval_and_then_tokens(
+    hub: TestHub, mara: Person
+) -> None:
     asked = await device(hub)
     refused(
         await poll(hub, asked["device_code"]), 400, "authorization_pending", "Authorization pending"
@@ -134,7 +136,7 @@ async def test_polls_answer_what_clients_wait_for(hub: TestHub, mara: Person) ->
     assert answer.value["refresh_token"]
 
 
-async def test_a_denied_device_is_told_so_with_403(hub: TestHub, mara: Person) -> None:
+async def test_polling_a_denied_device_code_is_403(hub: TestHub, mara: Person) -> None:
     asked = await device(hub)
     await hub.hub.store.transact(device_codes.deny, asked["user_code"], "mara", hub.hub.now())
     refused(
@@ -179,9 +181,7 @@ async def test_a_second_poll_gives_fresh_tokens_and_ends_the_first(
 # Access tokens
 
 
-async def test_an_access_token_is_accepted_where_its_scopes_reach(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_an_access_token_is_limited_to_its_scopes(hub: TestHub, mara: Person) -> None:
     await hub.organization("forest", mara)
     await hub.organization("other", await hub.user("nils"))
     tokens = await let_in(hub, "mara")
@@ -196,7 +196,7 @@ async def test_an_access_token_is_accepted_where_its_scopes_reach(
     assert (await me.get("/api/auth?domain=docs&resource=forest")).status == 401
 
 
-async def test_a_read_scope_does_not_write_and_no_scope_does_not_fetch(
+async def test_api_and_repository_scopes_are_enforced_separately(
     hub: TestHub, mara: Person
 ) -> None:
     await hub.organization("forest", mara)
@@ -237,7 +237,7 @@ def _unsigned(token: str) -> str:
     return f"{part({'alg': 'none', 'typ': 'JWT'})}.{token.split('.')[1]}."
 
 
-async def test_forged_and_foreign_tokens_do_not_count(hub: TestHub, mara: Person) -> None:
+async def test_forged_and_foreign_tokens_are_rejected(hub: TestHub, mara: Person) -> None:
     tokens = await let_in(hub, "mara")
     now = hub.hub.now()
     with hub.hub.store.view() as view:
@@ -281,7 +281,9 @@ async def test_bearer_is_case_sensitive_and_takes_a_key_too(hub: TestHub, mara: 
 # Refresh
 
 
-async def test_a_refresh_gives_a_new_pair_and_ends_the_old(hub: TestHub, mara: Person) -> None:
+async def test_a_refresh_issues_new_tokens_and_revokes_the_old_ones(
+    hub: TestHub, mara: Person
+) -> None:
     old = await let_in(hub, "mara")
     new = await refresh(hub, old["refresh_token"])
     assert new.status == 200
@@ -370,7 +372,7 @@ async def _exchange(hub: TestHub, secret: object, scope: object) -> Answer:
         (("api",), "repository:forest", None),
     ],
 )
-async def test_a_key_is_exchanged_for_what_it_allows(
+async def test_a_key_exchange_grants_only_scopes_within_its_permissions(
     hub: TestHub, mara: Person, permissions: tuple[str, ...], asked: str, given: str | None
 ) -> None:
     await hub.organization("forest", mara)
@@ -422,7 +424,7 @@ async def test_an_exchanged_token_ends_with_its_key(hub: TestHub, mara: Person) 
     assert (await token.get("/api/users/me")).status == 401
 
 
-async def test_exchanges_end_no_session(hub: TestHub, mara: Person) -> None:
+async def test_key_exchanges_do_not_evict_sessions(hub: TestHub, mara: Person) -> None:
     tokens = await let_in(hub, "mara")
     for _ in range(8):
         await _exchange(hub, mara.authorization, "api")
@@ -499,7 +501,7 @@ async def test_a_code_is_redeemed_once(hub: TestHub) -> None:
         ({"client_secret": None}, 401, "invalid_client", "Invalid client credentials"),
     ],
 )
-async def test_a_code_is_refused(
+async def test_an_invalid_authorization_code_request_is_refused(
     hub: TestHub, fields: Any, status: int, code: str, description: str
 ) -> None:
     refused(await _code(hub, **fields), status, code, description)
@@ -521,7 +523,7 @@ async def test_an_unknown_grant_is_unsupported(hub: TestHub, grant: object) -> N
 
 
 @pytest.mark.parametrize("which", ["access_token", "refresh_token"])
-async def test_revoking_either_token_ends_the_pair(hub: TestHub, mara: Person, which: str) -> None:
+async def test_revoking_either_token_revokes_both(hub: TestHub, mara: Person, which: str) -> None:
     tokens = await let_in(hub, "mara")
     answer = await hub.nobody.post("/api/oauth/revoke", {"token": tokens[which], "client_id": MIX})
     assert (answer.status, answer.body) == (200, b"")
@@ -532,7 +534,7 @@ async def test_revoking_either_token_ends_the_pair(hub: TestHub, mara: Person, w
         assert view.count(Session) == 1
 
 
-async def test_revoking_is_for_the_own_client_and_never_says_more(
+async def test_an_invalid_revocation_returns_200_and_revokes_nothing(
     hub: TestHub, mara: Person
 ) -> None:
     tokens = await let_in(hub, "mara")
@@ -562,7 +564,7 @@ async def test_revoking_by_hash_ends_the_session(hub: TestHub, mara: Person) -> 
 # Sessions
 
 
-async def test_a_sixth_session_ends_the_least_recently_used(hub: TestHub, mara: Person) -> None:
+async def test_a_sixth_session_evicts_the_least_recently_used(hub: TestHub, mara: Person) -> None:
     all_tokens = []
     for _ in range(5):
         all_tokens.append(await let_in(hub, "mara"))

@@ -1,4 +1,4 @@
-"""Whatever a client sends to OAuth, it gets an answer of OAuth and never a fault of the hub."""
+"""Arbitrary OAuth requests get an OAuth response, and never a server error."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def _post(hub: TestHub, path: str, fields: dict[str, Any], erlang: bool) -
 
 @PATIENT
 @given(fields=FIELDS, erlang=st.booleans())
-async def test_a_token_request_is_refused_as_oauth_refuses(
+async def test_arbitrary_token_requests_get_an_oauth_error(
     module_hub: TestHub, fields: dict[str, Any], erlang: bool
 ) -> None:
     answer = await _post(module_hub, "/api/oauth/token", fields, erlang)
@@ -62,7 +62,7 @@ async def test_a_token_request_is_refused_as_oauth_refuses(
 
 @PATIENT
 @given(fields=FIELDS, erlang=st.booleans())
-async def test_a_device_authorization_is_given_or_refused_as_oauth_refuses(
+async def test_arbitrary_device_requests_get_a_code_or_an_oauth_error(
     module_hub: TestHub, fields: dict[str, Any], erlang: bool
 ) -> None:
     answer = await _post(module_hub, "/api/oauth/device_authorization", fields, erlang)
@@ -75,7 +75,7 @@ async def test_a_device_authorization_is_given_or_refused_as_oauth_refuses(
 
 @PATIENT
 @given(fields=FIELDS, path=st.sampled_from(["revoke", "revoke_by_hash"]))
-async def test_a_revocation_says_nothing(
+async def test_arbitrary_revocations_get_an_empty_200(
     module_hub: TestHub, fields: dict[str, Any], path: str
 ) -> None:
     answer = await module_hub.nobody.post(f"/api/oauth/{path}", fields)
@@ -84,7 +84,9 @@ async def test_a_revocation_says_nothing(
 
 @PATIENT
 @given(token=st.text(st.characters(min_codepoint=33, max_codepoint=126), min_size=1, max_size=80))
-async def test_what_is_no_token_is_an_invalid_key(module_hub: TestHub, token: str) -> None:
+async def test_a_malformed_token_is_reported_as_an_invalid_key(
+    module_hub: TestHub, token: str
+) -> None:
     for scheme in ("Bearer ", ""):
         answer = await module_hub.nobody.get(
             "/api/users/me", Authorization=f"{scheme}{token}.{token}.{token}"

@@ -33,7 +33,7 @@ async def test_a_write_by_a_token_needs_two_factor_on_the_account(
     )
 
 
-async def test_a_write_by_a_token_asks_for_a_code(hub: TestHub, mara: Person) -> None:
+async def test_a_write_with_a_token_requires_an_otp(hub: TestHub, mara: Person) -> None:
     secret = await second_factor(hub, "mara")
     me = bearer(hub, "mara", await let_in(hub, "mara"))
     missing = await _make(me)
@@ -50,7 +50,7 @@ async def test_a_write_by_a_token_asks_for_a_code(hub: TestHub, mara: Person) ->
     assert (await me.get("/api/users/me")).status == 200
 
 
-async def test_one_code_does_for_release_docs_and_transfer(hub: TestHub, mara: Person) -> None:
+async def test_one_otp_covers_a_release_its_docs_and_a_transfer(hub: TestHub, mara: Person) -> None:
     secret = await second_factor(hub, "mara")
     me = bearer(hub, "mara", await let_in(hub, "mara"))
     await hub.organization("forest", mara)
@@ -77,7 +77,7 @@ async def test_one_code_does_for_release_docs_and_transfer(hub: TestHub, mara: P
     assert statuses == [201, 201, 204]
 
 
-async def test_the_publish_that_finds_the_name_inside_asks_too(hub: TestHub, mara: Person) -> None:
+async def test_the_publish_endpoint_requires_an_otp(hub: TestHub, mara: Person) -> None:
     secret = await second_factor(hub, "mara")
     me = bearer(hub, "mara", await let_in(hub, "mara"))
     tarball = package("acorn", "1.0.0")
@@ -86,7 +86,7 @@ async def test_the_publish_that_finds_the_name_inside_asks_too(hub: TestHub, mar
     assert answer.status == 201
 
 
-async def test_a_code_is_not_awaited_before_the_body(hub: TestHub, mara: Person) -> None:
+async def test_the_otp_challenge_precedes_the_upload(hub: TestHub, mara: Person) -> None:
     """With `Expect` the challenge comes before anything is uploaded."""
     await second_factor(hub, "mara")
     me = bearer(hub, "mara", await let_in(hub, "mara"))
@@ -99,7 +99,7 @@ async def test_a_code_is_not_awaited_before_the_body(hub: TestHub, mara: Person)
 
 
 @pytest.mark.parametrize(("steps", "status"), [(-2, 401), (-1, 201), (0, 201), (3, 201), (5, 401)])
-async def test_codes_count_from_one_step_back_to_three_ahead(
+async def test_an_otp_is_valid_from_one_step_back_to_three_ahead(
     hub: TestHub, mara: Person, steps: int, status: int
 ) -> None:
     secret = await second_factor(hub, "mara")
@@ -110,13 +110,13 @@ async def test_codes_count_from_one_step_back_to_three_ahead(
 @pytest.mark.parametrize(
     "wrong", ["", "1", "12345", "1234567", "abcdef", "１２３４５６", "0" * 5000]
 )
-async def test_what_is_no_code_is_a_wrong_one(hub: TestHub, mara: Person, wrong: str) -> None:
+async def test_a_malformed_otp_is_invalid(hub: TestHub, mara: Person, wrong: str) -> None:
     await second_factor(hub, "mara")
     me = bearer(hub, "mara", await let_in(hub, "mara"))
     assert (await _make(me, wrong)).headers["WWW-Authenticate"] == INVALID
 
 
-async def test_guesses_at_a_code_end_after_five(hub: TestHub, mara: Person) -> None:
+async def test_otp_guesses_are_limited_to_five(hub: TestHub, mara: Person) -> None:
     secret = await second_factor(hub, "mara")
     me = bearer(hub, "mara", await let_in(hub, "mara"))
     assert [(await _make(me, "000000")).status for _ in range(5)] == [401] * 5
@@ -130,7 +130,7 @@ async def test_guesses_at_a_code_end_after_five(hub: TestHub, mara: Person) -> N
     assert (await _make(me, code(hub, secret))).status == 201
 
 
-async def test_guesses_from_one_address_end_after_twenty(hub: TestHub, mara: Person) -> None:
+async def test_otp_guesses_are_limited_to_twenty_per_ip_address(hub: TestHub, mara: Person) -> None:
     people = []
     for name in ("mara", "nils", "olga", "piet", "quin"):
         if name != "mara":
@@ -143,7 +143,7 @@ async def test_guesses_from_one_address_end_after_twenty(hub: TestHub, mara: Per
     assert (await _make(person, code(hub, secret))).status == 429
 
 
-async def test_keys_are_never_asked_for_a_code(hub: TestHub, mara: Person) -> None:
+async def test_api_keys_never_require_an_otp(hub: TestHub, mara: Person) -> None:
     await second_factor(hub, "mara")
     assert (await _make(mara)).status == 201
 
@@ -151,7 +151,7 @@ async def test_keys_are_never_asked_for_a_code(hub: TestHub, mara: Person) -> No
 # Basic
 
 
-async def test_a_password_alone_does_not_go_round_the_second_factor(hub: TestHub) -> None:
+async def test_basic_authentication_requires_an_otp_after_enrollment(hub: TestHub) -> None:
     await hub.user("mara", password=PASSWORD)
     basic = hub.basic("mara", PASSWORD)
     assert (await _make(basic)).status == 201
@@ -166,7 +166,7 @@ async def test_a_password_alone_does_not_go_round_the_second_factor(hub: TestHub
     assert (await _make(basic, code(hub, secret))).status == 201
 
 
-async def test_a_wrong_password_says_nothing_of_the_second_factor(hub: TestHub) -> None:
+async def test_a_wrong_password_does_not_reveal_two_factor_enrollment(hub: TestHub) -> None:
     await hub.user("mara", password=PASSWORD)
     await second_factor(hub, "mara")
     answer = await _make(hub.basic("mara", "wrong"))
@@ -174,7 +174,7 @@ async def test_a_wrong_password_says_nothing_of_the_second_factor(hub: TestHub) 
     assert answer.headers["WWW-Authenticate"] == "Basic realm=hex"
 
 
-async def test_codes_by_basic_are_limited_as_well(hub: TestHub) -> None:
+async def test_otp_guesses_with_basic_authentication_are_limited(hub: TestHub) -> None:
     await hub.user("mara", password=PASSWORD)
     secret = await second_factor(hub, "mara")
     basic = hub.basic("mara", PASSWORD)
@@ -183,7 +183,7 @@ async def test_codes_by_basic_are_limited_as_well(hub: TestHub) -> None:
     assert (await _make(basic, code(hub, secret))).status == 429
 
 
-async def test_bytes_that_are_no_text_are_no_password(hub: TestHub) -> None:
+async def test_malformed_basic_credentials_are_401(hub: TestHub) -> None:
     for raw in (b"\xff\xfe:\xff", b"mara", b":", b"a\0b:c"):
         encoded = base64.b64encode(raw).decode()
         answer = await Person(hub, None, f"Basic {encoded}").get("/api/users/me")
@@ -194,7 +194,7 @@ async def test_bytes_that_are_no_text_are_no_password(hub: TestHub) -> None:
 # Required by the operator
 
 
-async def test_the_operator_can_require_it_of_everyone_who_publishes(tmp_path: Path) -> None:
+async def test_required_two_factor_blocks_publishing_by_unenrolled_users(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, hexhub_require_two_factor="true") as hub:
         mara = await hub.user("mara", password=PASSWORD)
         refused = await mara.publish(package("acorn", "1.0.0"))

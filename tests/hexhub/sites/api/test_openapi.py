@@ -1,4 +1,4 @@
-"""The description of the API: every route is in it, and nothing else."""
+"""The OpenAPI document matches the routes and their responses."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_every_route_is_described_and_every_description_is_a_route() -> None:
     assert told - served == set(), "described, but not there"
 
 
-def test_every_reference_leads_somewhere() -> None:
+def test_every_openapi_reference_resolves() -> None:
     document = described()
 
     def references(value: object) -> list[str]:
@@ -62,7 +62,7 @@ def test_every_reference_leads_somewhere() -> None:
             part = part[step]
 
 
-async def test_it_is_served_to_whoever_asks(hub: TestHub) -> None:
+async def test_the_openapi_document_is_public(hub: TestHub) -> None:
     answer = await hub.nobody.get("/api/openapi.yaml", Accept="text/html")
 
     assert answer.status == 200
@@ -70,7 +70,7 @@ async def test_it_is_served_to_whoever_asks(hub: TestHub) -> None:
     assert yaml.safe_load(answer.body)["openapi"] == "3.1.0"
 
 
-def test_the_checkout_shows_it_at_its_root() -> None:
+def test_the_committed_openapi_file_is_current() -> None:
     root = Path(__file__).parents[4] / openapi.FILE
     assert root.read_text("utf-8") == openapi.text()
 
@@ -86,7 +86,7 @@ LONG = ("--max-examples", "2", "--phases", "examples,coverage,fuzzing")
     [pytest.param(SHORT, id="short"), pytest.param(LONG, id="long", marks=pytest.mark.long)],
 )
 @pytest.mark.release
-async def test_a_node_answers_as_described_whatever_it_is_asked(
+async def test_responses_to_generated_requests_match_the_openapi_document(
     tmp_path: Path, amount: tuple[str, ...]
 ) -> None:
     async with hubs.running(tmp_path, registration="open", rate_limits="false") as hub:

@@ -1,4 +1,4 @@
-"""Keys of organizations: who makes which, what they may, and what becomes of them when people go."""
+"""Organization keys: creators, permissions and departed members."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ async def _made(maker: Person, name: str, **more: object) -> Person:
     return Person(maker.hub, "forest", answer.value["secret"])
 
 
-async def test_who_writes_makes_keys_for_the_repository_and_no_others(hub: TestHub) -> None:
+async def test_a_write_member_can_create_only_repository_keys(hub: TestHub) -> None:
     vera = await hub.key("vera", "api")
     fetching = await _made(vera, "ci", permissions=FETCHING)
     assert (await fetching.get("/repos/forest/packages/oak")).status == 200
@@ -84,7 +84,7 @@ async def test_a_permission_for_a_deleted_package_can_be_removed(hub: TestHub) -
     assert (await mara.get("/api/orgs/forest/keys/ci")).value["permissions"] == FETCHING
 
 
-async def test_a_key_publishes_as_before_and_administers_nothing(hub: TestHub) -> None:
+async def test_an_organization_api_key_can_publish_but_not_administer(hub: TestHub) -> None:
     mara = await hub.key("mara", "api")
     key = await _made(mara, "ci")
     oak = "/api/repos/forest/packages/oak"
@@ -111,7 +111,7 @@ async def test_a_key_publishes_as_before_and_administers_nothing(hub: TestHub) -
     assert (await key.delete("/api/orgs/forest/keys/ci")).status == 200, "it may end itself"
 
 
-async def test_owners_of_a_public_package_are_not_for_a_key_of_the_organization(
+async def test_changing_public_owners_requires_the_organization_permission(
     hub: TestHub,
 ) -> None:
     mara = await hub.key("mara", "api")
@@ -124,7 +124,7 @@ async def test_owners_of_a_public_package_are_not_for_a_key_of_the_organization(
     assert (await granted.put("/api/packages/acorn/owners/vera", {"level": "full"})).status == 204
 
 
-async def test_an_administrator_lets_a_key_administer_and_takes_it_back(node: Node) -> None:
+async def test_the_organization_permission_is_granted_and_withdrawn(node: Node) -> None:
     hub, role = node.hub, "/api/orgs/forest/members/vera"
     key = await _made(await hub.key("mara", "api"), "ci")
     granted = await node("key", "grant", "ci", "--org", "forest", "organization")
@@ -144,7 +144,7 @@ async def test_an_administrator_lets_a_key_administer_and_takes_it_back(node: No
     assert "key_granted" in told
 
 
-async def test_a_key_for_the_administration_alone_does_nothing_else(hub: TestHub) -> None:
+async def test_the_organization_permission_cannot_publish_or_fetch(hub: TestHub) -> None:
     key = await hub.key("forest", "organization", organization=True)
     assert (await key.post("/api/orgs/forest/members/vera", {"role": "read"})).status == 200
     assert (await key.publish(package("oak", "2.0.0"), repository="forest")).status == 401
@@ -156,7 +156,7 @@ async def test_a_key_for_the_administration_alone_does_nothing_else(hub: TestHub
     assert other.status == 422
 
 
-async def test_whoever_goes_leaves_a_list_of_the_keys_they_made(node: Node) -> None:
+async def test_removing_a_member_reports_the_keys_that_they_created(node: Node) -> None:
     hub = node.hub
     mara, vera = await hub.key("mara", "api"), await hub.key("vera", "api")
     await _made(vera, "vera's ci", permissions=FETCHING)
@@ -175,7 +175,7 @@ async def test_whoever_goes_leaves_a_list_of_the_keys_they_made(node: Node) -> N
     assert "vera's ci" in removed.headers["X-Hex-Message"]
 
 
-async def test_keys_of_the_first_release_get_their_makers_and_lose_the_administration(
+async def test_backfill_records_key_creators_and_reports_lost_admin_access(
     node: Node, capsys: pytest.CaptureFixture[str]
 ) -> None:
     hub = node.hub
@@ -213,7 +213,7 @@ async def test_keys_of_the_first_release_get_their_makers_and_lose_the_administr
         assert organization_keys.narrowed_keys(view, now()) == []
 
 
-async def test_keys_that_may_have_administered_by_a_token_are_named(node: Node) -> None:
+async def test_backfill_reports_keys_that_may_have_administered_through_a_token(node: Node) -> None:
     hub = node.hub
     mara = await hub.key("mara", "api")
     await _made(mara, "fetches", permissions=FETCHING)
@@ -231,7 +231,7 @@ async def test_keys_that_may_have_administered_by_a_token_are_named(node: Node) 
     assert sum("possibly through an access token" in each["said"] for each in found) == 2
 
 
-async def test_what_was_done_long_ago_is_not_lately(node: Node) -> None:
+async def test_backfill_ignores_old_administrative_use(node: Node) -> None:
     hub = node.hub
     key = await hub.key("forest", "api", "organization", organization=True)
     assert (await key.post("/api/orgs/forest/members/vera", {"role": "read"})).status == 200

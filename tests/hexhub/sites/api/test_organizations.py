@@ -19,7 +19,7 @@ async def forest(hub: TestHub, mara: Person) -> str:
     return "forest"
 
 
-async def test_everyone_sees_their_own_organizations(
+async def test_callers_list_only_their_own_organizations(
     hub: TestHub, mara: Person, forest: str
 ) -> None:
     await hub.organization("coast", mara)
@@ -33,7 +33,7 @@ async def test_everyone_sees_their_own_organizations(
     assert shown["seats"] is None
 
 
-async def test_a_hidden_organization_is_like_one_that_does_not_exist(
+async def test_hidden_and_missing_organizations_have_identical_responses(
     hub: TestHub, mara: Person, forest: str
 ) -> None:
     vera = await hub.user("vera")
@@ -56,7 +56,9 @@ async def test_a_hidden_organization_is_like_one_that_does_not_exist(
             assert hidden.status in (401, 404)
 
 
-async def test_a_member_is_added_shown_and_told(hub: TestHub, mara: Person, forest: str) -> None:
+async def test_a_member_is_added_listed_and_notified(
+    hub: TestHub, mara: Person, forest: str
+) -> None:
     await hub.user("vera")
 
     added = await mara.post("/api/orgs/forest/members", {"name": "vera", "role": "write"})
@@ -77,7 +79,9 @@ async def test_a_member_is_added_shown_and_told(hub: TestHub, mara: Person, fore
         assert mail_queue.newest(view, 1)[0].template == "member_added"
 
 
-async def test_a_role_may_arrive_as_an_atom(hub: TestHub, mara: Person, forest: str) -> None:
+async def test_a_role_is_accepted_as_an_erlang_atom(
+    hub: TestHub, mara: Person, forest: str
+) -> None:
     await hub.user("vera")
     # {name => <<"vera">>, role => admin}, the role an atom
     body = bytes.fromhex("837400000002") + (
@@ -110,7 +114,7 @@ async def test_a_role_may_arrive_as_an_atom(hub: TestHub, mara: Person, forest: 
         ),
     ],
 )
-async def test_what_is_wrong_with_a_new_member(
+async def test_an_invalid_new_member_is_422(
     hub: TestHub, mara: Person, forest: str, body: object, errors: object
 ) -> None:
     await hub.user("vera")
@@ -122,7 +126,9 @@ async def test_what_is_wrong_with_a_new_member(
     assert answer.errors == errors
 
 
-async def test_seats_bound_the_members(hub: TestHub, mara: Person, forest: str) -> None:
+async def test_the_seat_limit_restricts_new_members(
+    hub: TestHub, mara: Person, forest: str
+) -> None:
     await hub.user("vera")
     for seats in (1, "1", "two", None, True, 1.5, [3]):
         answer = await mara.post("/api/orgs/forest", {"seats": seats})
@@ -138,7 +144,9 @@ async def test_seats_bound_the_members(hub: TestHub, mara: Person, forest: str) 
     assert added.status == 200
 
 
-async def test_roles_change(hub: TestHub, mara: Person, forest: str) -> None:
+async def test_roles_can_change_except_for_the_last_administrator(
+    hub: TestHub, mara: Person, forest: str
+) -> None:
     path = "/api/orgs/forest/members"
     assert (await mara.post(f"{path}/olaf", {"role": "write"})).value["role"] == "write"
     assert (await mara.post(f"{path}/nobody", {"role": "write"})).status == 404
@@ -170,7 +178,7 @@ async def test_a_member_may_leave(hub: TestHub, mara: Person, forest: str) -> No
     assert (await olaf.get("/api/orgs/forest")).status == 404
 
 
-async def test_a_removed_member_loses_everything_at_once(
+async def test_a_removed_member_loses_access_immediately(
     hub: TestHub, mara: Person, forest: str
 ) -> None:
     olaf = await hub.key("olaf", "api", "repository:forest")
@@ -205,7 +213,7 @@ async def test_changes_of_members_are_in_the_log(hub: TestHub, mara: Person, for
     assert entries[1]["params"]["organization"]["name"] == "forest"
 
 
-async def test_repositories_are_the_public_one_and_the_callers(
+async def test_the_repository_list_has_hexpm_and_the_callers_organizations(
     hub: TestHub, mara: Person, forest: str
 ) -> None:
     assert [repo["name"] for repo in (await mara.get("/api/repos")).value] == ["hexpm", "forest"]

@@ -54,7 +54,7 @@ async def test_an_owner_is_added_with_a_level(
     assert await _owners(mara, name) == {"mara": "full", "otto": level}
 
 
-async def test_a_level_stays_unless_another_is_asked_for(mara: Person, name: str) -> None:
+async def test_an_omitted_owner_level_is_unchanged(mara: Person, name: str) -> None:
     await mara.publish(package(name))
     await mara.put(_path(name, "otto"), {"level": "maintainer"})
     await mara.put(_path(name, "otto"), {})
@@ -90,7 +90,9 @@ async def test_a_transfer_leaves_one_owner(mara: Person, name: str) -> None:
 
 
 @pytest.mark.parametrize("transfer", ["true", 1, [True]])
-async def test_only_a_real_true_transfers(mara: Person, name: str, transfer: object) -> None:
+async def test_only_a_true_transfer_flag_transfers_ownership(
+    mara: Person, name: str, transfer: object
+) -> None:
     await mara.publish(package(name))
     await mara.put(_path(name, "otto"), {"transfer": transfer})
     assert await _owners(mara, name) == {"mara": "full", "otto": "full"}
@@ -110,7 +112,7 @@ async def test_the_last_full_owner_keeps_the_level(mara: Person, name: str) -> N
 
 
 @pytest.mark.parametrize("level", ["owner", "", 1, ["full"], {"a": 1}, True])
-async def test_a_level_that_is_none_is_told(mara: Person, name: str, level: object) -> None:
+async def test_an_invalid_owner_level_is_422(mara: Person, name: str, level: object) -> None:
     await mara.publish(package(name))
     answer = await mara.put(_path(name, "otto"), {"level": level})
     assert (answer.status, answer.errors) == (422, {"level": "is invalid"})
@@ -139,7 +141,7 @@ async def test_a_public_package_keeps_an_owner_and_a_full_one(mara: Person, name
     assert await _owners(mara, name) == {"mara": "full", "otto": "maintainer"}
 
 
-async def test_unknown_people_and_packages_are_404(mara: Person, name: str) -> None:
+async def test_unknown_users_and_packages_are_404(mara: Person, name: str) -> None:
     assert (await mara.put(_path(name, "otto"), {})).status == 404
     assert (await mara.get(_path(name))).status == 404
     await mara.publish(package(name))
@@ -160,7 +162,7 @@ async def test_unknown_people_and_packages_are_404(mara: Person, name: str) -> N
         "OTTO%40EXAMPLE.ORG",
     ],
 )
-async def test_people_are_found_by_name_and_address_however_escaped(
+async def test_an_owner_is_found_by_escaped_username_or_email(
     mara: Person, name: str, who: str
 ) -> None:
     await mara.publish(package(name))
@@ -170,7 +172,7 @@ async def test_people_are_found_by_name_and_address_however_escaped(
     assert await _owners(mara, name) == {"mara": "full"}
 
 
-async def test_an_address_with_a_plus_is_found_as_it_is(
+async def test_an_owner_is_found_by_an_email_with_a_plus_sign(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     await hub.user(name, address=f"{name}+hex@example.org")
@@ -222,14 +224,14 @@ async def test_owners_of_private_packages_must_be_members(
     assert await _owners(mara, name, "forest") == {}
 
 
-async def test_the_public_repository_may_be_named(mara: Person, name: str) -> None:
+async def test_owner_routes_accept_the_hexpm_repository_prefix(mara: Person, name: str) -> None:
     """Hex does for the owner check and the transfer."""
     await mara.publish(package(name))
     assert (await mara.put(_path(name, "otto", "hexpm"), {})).status == 204
     assert await _owners(mara, name, "hexpm") == {"mara": "full", "otto": "full"}
 
 
-async def test_a_private_address_finds_nobody_and_is_not_shown(
+async def test_a_private_email_is_neither_searchable_nor_shown(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     await hub.user(name, public=False)

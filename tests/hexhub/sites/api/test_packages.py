@@ -1,4 +1,4 @@
-"""Lists of packages: the search language, order, pages, and who sees what."""
+"""The package list: search, sorting, pagination and visibility."""
 
 from __future__ import annotations
 
@@ -86,7 +86,9 @@ async def fill(hub: TestHub, mara: Person) -> Person:
     ],
 )
 @pytest.mark.asyncio(loop_scope="module")
-async def test_the_search_language(shared_shelf: Person, search: str, names: list[str]) -> None:
+async def test_search_filters_return_the_matching_packages(
+    shared_shelf: Person, search: str, names: list[str]
+) -> None:
     assert await found(shared_shelf, search) == names
 
 
@@ -105,7 +107,7 @@ async def test_extra_metadata_is_searched_by_containment(hub: TestHub, shelf: Pe
     assert await found(shelf, "extra:foo,bar extra:n,8") == []
 
 
-async def test_orders(hub: TestHub, shelf: Person) -> None:
+async def test_packages_are_sorted_by_the_requested_order(hub: TestHub, shelf: Person) -> None:
     today = hub.hub.now().date()
     recent, old = today - timedelta(days=3), today - timedelta(days=200)
     counts = {
@@ -130,7 +132,7 @@ async def test_orders(hub: TestHub, shelf: Person) -> None:
     assert by_update[-1] == "acorn", "the oldest update comes first, whatever sort says"
 
 
-async def test_pages(shelf: Person) -> None:
+async def test_the_package_list_is_paginated(shelf: Person) -> None:
     assert await found(shelf, more="&per_page=2") == ["acorn", "acorn_tools"]
     assert await found(shelf, more="&per_page=2&page=2") == ["beech_nut", "oak"]
     assert await found(shelf, more="&per_page=2&page=3") == []
@@ -139,7 +141,7 @@ async def test_pages(shelf: Person) -> None:
         assert len(await found(shelf, more=f"&{odd}")) == 4, odd
 
 
-async def test_everyone_finds_only_what_they_may_see(hub: TestHub, shelf: Person) -> None:
+async def test_the_package_list_includes_only_visible_packages(hub: TestHub, shelf: Person) -> None:
     olaf = await hub.user("olaf")
     forest = await hub.key("forest", "api", organization=True)
     public = ["acorn", "beech_nut", "oak"]

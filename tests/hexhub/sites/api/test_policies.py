@@ -55,7 +55,7 @@ async def read(hub: TestHub, who: Person, base: str = "/repos/forest") -> regist
     return registry.decode_policy(registry.unseal(answer.body, key, size_max=1_000_000))
 
 
-async def test_a_policy_is_made_shown_and_signed(hub: TestHub, forest: Person) -> None:
+async def test_a_policy_is_created_shown_and_signed(hub: TestHub, forest: Person) -> None:
     made = await forest.put(PATH, POLICY)
 
     assert made.status == 201
@@ -96,9 +96,7 @@ async def test_a_policy_is_made_shown_and_signed(hub: TestHub, forest: Person) -
         assert of_forest.restriction is None
 
 
-async def test_a_change_is_signed_at_once_and_a_deleted_one_is_gone(
-    hub: TestHub, forest: Person
-) -> None:
+async def test_policy_updates_and_deletions_apply_immediately(hub: TestHub, forest: Person) -> None:
     await forest.put(PATH, POLICY)
     assert (await read(hub, forest)).description == "What may be used"
 
@@ -118,7 +116,7 @@ async def test_a_change_is_signed_at_once_and_a_deleted_one_is_gone(
     ]
 
 
-async def test_who_may_read_and_change_policies(hub: TestHub, forest: Person) -> None:
+async def test_policy_access_follows_role_and_visibility(hub: TestHub, forest: Person) -> None:
     olaf = await hub.key("olaf", "api", "repositories")
     vera = await hub.user("vera")
     await forest.put(PATH, POLICY)
@@ -220,7 +218,7 @@ def rules(**changed: Any) -> dict[str, Any]:
         ),
     ],
 )
-async def test_what_is_wrong_with_a_policy(
+async def test_an_invalid_policy_is_422_with_field_errors(
     forest: Person, given: dict[str, Any], errors: dict[str, Any]
 ) -> None:
     answer = await forest.put(PATH, given)
@@ -229,7 +227,7 @@ async def test_what_is_wrong_with_a_policy(
     assert answer.errors == errors
 
 
-async def test_a_policy_may_be_sent_back_as_it_was_read(forest: Person) -> None:
+async def test_a_policy_round_trips_through_get_and_put(forest: Person) -> None:
     await forest.put(PATH, POLICY)
     read_once = (await forest.get(PATH)).value
     assert (await forest.put(PATH, read_once)).status == 200
@@ -237,7 +235,7 @@ async def test_a_policy_may_be_sent_back_as_it_was_read(forest: Person) -> None:
 
 
 @pytest.mark.parametrize("name", ["new", "ab", "Strict", "-strict", "strict-", "a" * 65])
-async def test_bad_names_are_refused(forest: Person, name: str) -> None:
+async def test_an_invalid_policy_name_is_422(forest: Person, name: str) -> None:
     answer = await forest.put(f"/api/orgs/forest/policies/{name}", {})
     assert answer.status == 422
     assert set(answer.errors) == {"name"}
@@ -260,7 +258,7 @@ anything = st.recursive(
     outer=st.sampled_from(["description", "visibility", "repositories"]),
     value=anything,
 )
-async def test_wrong_types_are_answered_with_a_map(
+async def test_wrong_policy_field_types_return_an_error_map(
     forest: Person, field: str, outer: str, value: Any
 ) -> None:
     def fine(answer: Answer) -> bool:

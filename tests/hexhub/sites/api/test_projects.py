@@ -1,4 +1,4 @@
-"""Projects by the API: a lock file goes in, findings and bills of materials come out."""
+"""The projects API: lock file uploads, findings and SBOMs."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def mara(hub: TestHub) -> Person:
 AFFECTED = mix_lock({"acorn": "1.0.0", "birch": ("0.3.0", ["acorn"]), "acme/core": "3.0.0"})
 
 
-async def test_a_lock_file_is_judged_and_kept(hub: TestHub, mara: Person) -> None:
+async def test_an_uploaded_lock_file_is_checked_and_stored(hub: TestHub, mara: Person) -> None:
     answer = await mara.put(LOCK, data=AFFECTED)
     assert answer.status == 200
     value = answer.value
@@ -73,7 +73,7 @@ async def test_the_links_of_a_ref_with_query_characters_work(hub: TestHub, mara:
     assert {(await browser.get(html.unescape(link))).status for link in links} == {200}
 
 
-async def test_one_line_is_a_gate_in_ci(hub: TestHub, mara: Person) -> None:
+async def test_the_fail_parameter_returns_422_at_its_severity(hub: TestHub, mara: Person) -> None:
     refused = await mara.put(f"{LOCK}?fail=high", data=AFFECTED)
     assert refused.status == 422
     assert refused.value["message"] == "acorn 1.0.0 (high): update to 1.2.0"
@@ -86,13 +86,13 @@ async def test_one_line_is_a_gate_in_ci(hub: TestHub, mara: Person) -> None:
     assert wrong.errors == {"fail": "must be one of low, medium, high, critical"}
 
 
-async def test_what_curl_sends_is_no_form(hub: TestHub, mara: Person) -> None:
+async def test_a_lock_file_with_a_form_content_type_is_accepted(hub: TestHub, mara: Person) -> None:
     form = {"Content-Type": "application/x-www-form-urlencoded"}
     assert (await mara.put(LOCK, data=AFFECTED, headers=form)).value["packages"] == 3
     assert (await mara.post("/api/check", data=AFFECTED, headers=form)).value["packages"] == 3
 
 
-async def test_a_changed_lock_tells_what_changed(hub: TestHub, mara: Person) -> None:
+async def test_a_project_lists_the_changes_between_lock_files(hub: TestHub, mara: Person) -> None:
     await mara.put(LOCK, data=AFFECTED)
     await mara.put(LOCK, data=mix_lock({"acorn": "1.2.0", "birch": "0.3.0", "acme/core": "3.0.0"}))
     shown = (await mara.get(f"{PROJECTS}/shop")).value
@@ -114,7 +114,7 @@ async def test_a_changed_lock_tells_what_changed(hub: TestHub, mara: Person) -> 
         (AFFECTED[:-3], "line 4"),
     ],
 )
-async def test_no_lock_file_is_a_bad_request(
+async def test_an_invalid_lock_file_is_400(
     hub: TestHub, mara: Person, lock: bytes, said: str
 ) -> None:
     answer = await mara.put(LOCK, data=lock)
@@ -149,13 +149,13 @@ async def test_private_packages_of_rebar3_are_found_by_their_checksum(
         assert purl.startswith(f"pkg:hex/{found}/core@")
 
 
-async def test_git_dependencies_are_not_judged(hub: TestHub, mara: Person) -> None:
+async def test_git_dependencies_are_not_evaluated(hub: TestHub, mara: Person) -> None:
     more = '"mine": {:git, "https://example.org/mine.git", "0123abc", []}'
     value = (await mara.put(LOCK, data=mix_lock({"acorn": "1.2.0"}, more))).value
     assert value["not_judged"] == ["mine (git)"]
 
 
-async def test_who_uses_a_package(hub: TestHub, mara: Person) -> None:
+async def test_projects_are_filtered_by_package_and_requirement(hub: TestHub, mara: Person) -> None:
     await mara.put(LOCK, data=AFFECTED)
     await mara.put(f"{PROJECTS}/blog/lock", data=mix_lock({"acorn": "1.2.0"}))
     both = (await mara.get(f"{PROJECTS}?package=acorn")).value
@@ -168,7 +168,7 @@ async def test_who_uses_a_package(hub: TestHub, mara: Person) -> None:
     assert (await mara.get(f"{PROJECTS}?package=acorn&requirement=old")).status == 422
 
 
-async def test_a_key_for_a_project_sends_its_lock_and_no_more(hub: TestHub, mara: Person) -> None:
+async def test_a_project_key_can_access_only_its_project(hub: TestHub, mara: Person) -> None:
     key = await hub.key("acme", "project:acme/shop", organization=True)
     assert (await key.put(LOCK, data=AFFECTED)).status == 200
     assert (await key.get(f"{PROJECTS}/shop")).status == 200
@@ -177,7 +177,7 @@ async def test_a_key_for_a_project_sends_its_lock_and_no_more(hub: TestHub, mara
     assert (await key.get("/api/orgs/acme/members")).status == 401
 
 
-async def test_members_read_and_strangers_see_nothing(hub: TestHub, mara: Person) -> None:
+async def test_only_organization_members_can_read_projects(hub: TestHub, mara: Person) -> None:
     await mara.put(LOCK, data=AFFECTED)
     reader = await hub.user("rita")
     stranger = await hub.user("sam")
@@ -205,7 +205,7 @@ async def test_a_project_is_removed_by_branch_or_whole(hub: TestHub, mara: Perso
     assert (await mara.get(f"{PROJECTS}/shop")).status == 404
 
 
-async def test_code_scanning_gets_the_line(hub: TestHub, mara: Person) -> None:
+async def test_sarif_results_include_the_lock_file_line(hub: TestHub, mara: Person) -> None:
     answer = await mara.post("/api/check?format=sarif", data=AFFECTED)
     assert answer.headers["Content-Type"].startswith("application/sarif+json")
     (run,) = msgspec.json.decode(answer.body)["runs"]
@@ -217,7 +217,7 @@ async def test_code_scanning_gets_the_line(hub: TestHub, mara: Person) -> None:
 
 
 @pytest.mark.release
-async def test_a_large_lock_file_comes_in_parts(hub: TestHub, mara: Person) -> None:
+async def test_lock_files_are_accepted_up_to_4_mb(hub: TestHub, mara: Person) -> None:
     lock = mix_lock({f"package_{n}": ("1.0.0", [f"package_{n // 2}"]) for n in range(9000)})
     assert len(lock) < 4 * 1024 * 1024
     assert (await mara.put(LOCK, data=lock)).value["packages"] == 9000

@@ -33,7 +33,7 @@ both_routes = pytest.mark.parametrize("publish", [_by_name, _unnamed])
 
 
 @both_routes
-async def test_a_new_release_is_201_and_in_the_registry_when_it_answers(
+async def test_a_publish_returns_201_after_updating_the_registry(
     hub: TestHub, mara: Person, name: str, publish: Any
 ) -> None:
     answer = await publish(mara, package(name), name)
@@ -48,7 +48,7 @@ async def test_a_new_release_is_201_and_in_the_registry_when_it_answers(
 
 
 @both_routes
-async def test_the_answer_speaks_erlang_to_who_asks_for_it(
+async def test_a_publish_responds_in_erlang_format_on_request(
     mara: Person, name: str, publish: Any
 ) -> None:
     erlang = {"Accept": ERLANG}
@@ -90,7 +90,7 @@ async def test_replacing_needs_the_flag_to_be_true_or_absent(
         assert "Location" not in answer.headers
 
 
-async def test_the_same_bytes_again_change_nothing_and_say_so(
+async def test_an_identical_upload_changes_nothing_and_warns(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     await mara.publish(package(name))
@@ -133,7 +133,7 @@ async def test_replacing_keeps_docs_retirement_and_first_date_and_changes_the_re
     assert entry.retired is not None
 
 
-async def test_the_name_in_the_path_must_be_the_one_inside(mara: Person, name: str) -> None:
+async def test_the_package_name_in_the_url_must_match_the_metadata(mara: Person, name: str) -> None:
     answer = await _by_name(mara, package(f"other_{name}"), name)
     assert (answer.status, answer.errors) == (
         422,
@@ -166,7 +166,7 @@ async def aging(mara: Person, hub: TestHub, name: str) -> Any:
 SLACK = timedelta(seconds=30)
 
 
-async def test_a_release_of_a_young_package_may_change_for_a_day(aging: Any) -> None:
+async def test_a_first_release_can_be_replaced_for_a_day(aging: Any) -> None:
     aging.at(24 * HOUR - SLACK)
     assert (await aging.replace()).status == 200
     aging.at(24 * HOUR + SLACK)
@@ -174,14 +174,14 @@ async def test_a_release_of_a_young_package_may_change_for_a_day(aging: Any) -> 
     assert (answer.status, answer.errors) == (422, {"inserted_at": TOO_LATE})
 
 
-async def test_replacing_does_not_start_the_clock_again(aging: Any) -> None:
+async def test_replacing_does_not_restart_the_replacement_window(aging: Any) -> None:
     aging.at(24 * HOUR - SLACK)
     await aging.replace()
     aging.at(24 * HOUR + SLACK)
     assert (await aging.replace(text="again")).status == 422
 
 
-async def test_a_later_release_of_an_old_package_may_change_for_an_hour(aging: Any) -> None:
+async def test_a_later_release_can_be_replaced_or_reverted_for_an_hour(aging: Any) -> None:
     aging.at(48 * HOUR)
     assert (await aging.replace("2.0.0", "first")).status == 201
     aging.at(49 * HOUR - SLACK)
@@ -191,7 +191,7 @@ async def test_a_later_release_of_an_old_package_may_change_for_an_hour(aging: A
     assert (await aging.revert("2.0.0")).errors == {"inserted_at": TOO_LATE_TO_REVERT}
 
 
-async def test_a_later_release_of_a_young_package_may_change_for_the_packages_day(
+async def test_any_release_can_be_replaced_during_the_packages_first_day(
     aging: Any,
 ) -> None:
     aging.at(2 * HOUR)
@@ -201,7 +201,9 @@ async def test_a_later_release_of_a_young_package_may_change_for_the_packages_da
     assert (await aging.revert("2.0.0")).status == 204
 
 
-async def test_the_window_is_judged_before_the_flag(mara: Person, name: str, aging: Any) -> None:
+async def test_the_replacement_window_is_checked_before_the_replace_flag(
+    mara: Person, name: str, aging: Any
+) -> None:
     aging.at(25 * HOUR)
     answer = await mara.publish(package(name, text="changed"), replace=False)
     assert answer.errors == {"inserted_at": TOO_LATE}
@@ -229,7 +231,7 @@ async def test_docs_and_retirement_have_no_window(mara: Person, name: str, aging
     assert (await mara.delete(f"{path}/docs")).status == 204
 
 
-async def test_a_revert_takes_release_docs_and_tarball(
+async def test_a_revert_deletes_the_release_its_docs_and_its_tarball(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     await mara.publish(package(name))
@@ -248,7 +250,7 @@ async def test_a_revert_takes_release_docs_and_tarball(
     assert (await versions(hub))[name].versions == ("1.0.0",)
 
 
-async def test_the_last_revert_takes_the_package_and_frees_its_name(
+async def test_reverting_the_last_release_deletes_the_package_and_frees_its_name(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     otto = await hub.user(f"otto_{name}")
@@ -263,7 +265,9 @@ async def test_the_last_revert_takes_the_package_and_frees_its_name(
     assert [owner["username"] for owner in owners] == [f"otto_{name}"]
 
 
-async def test_a_package_that_others_need_stays(hub: TestHub, mara: Person, name: str) -> None:
+async def test_the_last_release_of_a_package_with_dependents_cannot_be_reverted(
+    hub: TestHub, mara: Person, name: str
+) -> None:
     await mara.publish(package(name))
     dependant = package(f"on_{name}", requirements={name: Requirement("~> 1.0")})
     assert (await mara.publish(dependant)).status == 201
@@ -278,7 +282,7 @@ async def test_a_package_that_others_need_stays(hub: TestHub, mara: Person, name
     assert (await mara.delete(f"/api/packages/{name}/releases/1.0.0")).status == 204
 
 
-async def test_what_is_not_there_cannot_be_reverted(mara: Person, name: str) -> None:
+async def test_reverting_a_missing_release_is_404(mara: Person, name: str) -> None:
     assert (await mara.delete(f"/api/packages/{name}/releases/1.0.0")).status == 404
     await mara.publish(package(name))
     assert (await mara.delete(f"/api/packages/{name}/releases/2.0.0")).status == 404
@@ -398,7 +402,7 @@ async def test_a_package_of_pre_releases_has_no_stable_one(mara: Person, name: s
     ],
 )
 @pytest.mark.parametrize("route", ["named", "unnamed"])
-async def test_what_a_release_may_not_say(
+async def test_invalid_release_metadata_is_rejected_and_stores_nothing(
     hub: TestHub,
     mara: Person,
     name: str,
@@ -429,13 +433,15 @@ async def test_a_list_of_licenses_may_be_empty_but_not_missing(mara: Person, nam
     assert (await mara.publish(crafted(metadata(name, licenses=[])))).status == 201
 
 
-async def test_private_packages_may_say_less(hub: TestHub, mara: Person, name: str) -> None:
+async def test_private_packages_need_no_description_or_spdx_license(
+    hub: TestHub, mara: Person, name: str
+) -> None:
     await hub.organization(f"org_{name}", mara)
     said = metadata(name, description=None, licenses=["My Own Terms"])
     assert (await mara.publish(crafted(said), repository=f"org_{name}")).status == 201
 
 
-async def test_private_packages_may_need_public_ones_and_their_own(
+async def test_private_dependencies_must_be_public_or_in_the_same_organization(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     org = f"org_{name}"
@@ -476,7 +482,7 @@ async def test_the_app_name_of_a_dependency_cannot_be_a_path(mara: Person, name:
     assert (await mara.publish(dependant("Other_app-2"))).status == 201
 
 
-async def test_a_package_may_need_itself(mara: Person, name: str) -> None:
+async def test_a_package_can_depend_on_itself(mara: Person, name: str) -> None:
     body = package(name, requirements={name: Requirement("~> 1.0")})
     assert (await mara.publish(body)).status == 201
     assert (await mara.delete(f"/api/packages/{name}/releases/1.0.0")).status == 204
@@ -490,7 +496,7 @@ async def test_whether_a_version_satisfies_a_requirement_is_not_checked(
     assert (await mara.publish(body)).status == 201
 
 
-async def test_what_a_dependency_carries_into_the_registry(
+async def test_the_registry_preserves_dependency_attributes(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     await mara.publish(package(name))
@@ -517,7 +523,7 @@ async def test_an_organization_key_owns_what_it_publishes_in_public(
     assert release["publisher"]["username"] == org
 
 
-async def test_private_publishes_make_no_owner(hub: TestHub, mara: Person, name: str) -> None:
+async def test_a_private_publish_adds_no_owner(hub: TestHub, mara: Person, name: str) -> None:
     org = f"org_{name}"
     await hub.organization(org, mara)
     await mara.publish(package(name), repository=org)

@@ -1,4 +1,4 @@
-"""Retire releases and take it back."""
+"""Retiring and unretiring releases."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ async def test_a_retired_release_shows_everywhere_and_can_still_be_fetched(
     assert (await hub.nobody.get(f"/tarballs/{name}-1.0.0.tar")).status == 200
 
 
-async def test_unretiring_takes_it_all_back_and_is_no_error_twice(
+async def test_unretiring_clears_the_retirement_and_is_idempotent(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     await mara.publish(package(name))
@@ -92,7 +92,7 @@ async def test_every_reason_reaches_the_registry(
     ],
 )
 @pytest.mark.parametrize("whole", [False, True])
-async def test_a_wrong_retirement_is_told_under_its_name(
+async def test_an_invalid_retirement_is_422(
     mara: Person, name: str, body: dict[str, object], errors: dict[str, str], whole: bool
 ) -> None:
     await mara.publish(package(name))
@@ -133,7 +133,7 @@ async def test_a_whole_package_may_be_retired(hub: TestHub, mara: Person, name: 
     assert (await versions(hub))[name].retired == (0, 1)
 
 
-async def test_what_is_not_there_cannot_be_retired(mara: Person, name: str) -> None:
+async def test_retiring_a_missing_release_is_404(mara: Person, name: str) -> None:
     good = {"reason": "other"}
     assert (await mara.post(_path(name), good)).status == 404
     assert (await mara.post(f"/api/packages/{name}/retire", good)).status == 404

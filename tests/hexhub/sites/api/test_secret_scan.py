@@ -1,4 +1,4 @@
-"""Secrets in a package that is published: told or refused, and never shown."""
+"""The secret scan warns about or blocks a release, and never shows the secret."""
 
 from __future__ import annotations
 
@@ -40,7 +40,9 @@ async def mara(hub: TestHub) -> Person:
     return await hub.user("mara", password=PASSWORD)
 
 
-async def test_a_publisher_is_warned_and_owners_get_a_mail(hub: TestHub, mara: Person) -> None:
+async def test_a_detected_secret_warns_the_publisher_and_emails_the_owners(
+    hub: TestHub, mara: Person
+) -> None:
     answer = await mara.publish(tarball("pine", "1.0.0", WITH_SECRET))
     assert answer.status == 201
     assert answer.headers["X-Hex-Message"] == (
@@ -68,7 +70,7 @@ async def test_a_publisher_is_warned_and_owners_get_a_mail(hub: TestHub, mara: P
     assert SECRET not in page.text
 
 
-async def test_the_rows_are_prepared_again_only_when_something_was_found_late(
+async def test_the_publish_transaction_reruns_only_after_a_late_finding(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     prepared, publish = [], approvals.publish
@@ -87,9 +89,7 @@ async def test_the_rows_are_prepared_again_only_when_something_was_found_late(
     assert (said["state"], said["scanned_at"] is None) == ("clean", False)
 
 
-async def test_only_who_publishes_a_package_reads_what_was_found(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_only_package_publishers_can_read_secret_findings(hub: TestHub, mara: Person) -> None:
     await mara.publish(tarball("pine", "1.0.0", WITH_SECRET))
     other = await hub.user("other")
     for person, status in ((hub.nobody, 401), (other, 403), (mara, 200)):
@@ -98,7 +98,7 @@ async def test_only_who_publishes_a_package_reads_what_was_found(
 
 
 @private_and_public
-async def test_an_organization_has_such_releases_refused(hub: TestHub, mara: Person, core) -> None:
+async def test_block_mode_rejects_a_release_with_a_secret(hub: TestHub, mara: Person, core) -> None:
     await hub.organization("acme", mara)
     await core.create(mara, "0.1.0")
     traces = hub.traces()
@@ -123,7 +123,7 @@ async def test_an_organization_has_such_releases_refused(hub: TestHub, mara: Per
     assert (await mara.publish(tarball("pine", "1.0.0", WITH_SECRET))).status == 201
 
 
-async def test_a_search_that_does_not_end_is_not_clean(
+async def test_a_timed_out_scan_is_reported_as_not_scanned(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def given_up(*_: object) -> ScanResult:
@@ -140,7 +140,7 @@ async def test_a_search_that_does_not_end_is_not_clean(
     assert (told["state"], told["reason"]) == ("not scanned", "it took too long")
 
 
-async def test_a_large_package_is_searched_from_its_file(hub: TestHub, mara: Person) -> None:
+async def test_a_secret_is_found_in_a_large_package(hub: TestHub, mara: Person) -> None:
     files = {"priv/data": random.Random(1).randbytes(600_000)} | WITH_SECRET
     answer = await mara.publish(tarball("pine", "1.0.0", files))
     assert "GitHub token in lib/a.ex" in answer.headers["X-Hex-Message"]

@@ -31,7 +31,7 @@ async def full_mara(hub: TestHub) -> Person:
     return mara
 
 
-async def test_a_package(hub: TestHub, mara: Person) -> None:
+async def test_a_package_response_has_the_documented_fields(hub: TestHub, mara: Person) -> None:
     tarball = package("acorn", "1.0.0", description="Oak helpers", licenses=["MIT"])
     await mara.publish(tarball)
     await mara.post("/api/packages/acorn/releases/1.0.0/docs", data=docs())
@@ -124,13 +124,17 @@ async def test_a_package_in_a_list_names_the_package_and_not_the_application(
         ("10.20.30", "~> 10.20"),
     ],
 )
-async def test_the_line_for_mix_by_version(mara: Person, version: str, requirement: str) -> None:
+async def test_the_mix_snippet_derives_its_requirement_from_the_version(
+    mara: Person, version: str, requirement: str
+) -> None:
     await mara.publish(package("acorn", version))
     value = (await mara.get(f"/api/packages/acorn/releases/{version}")).value
     assert value["configs"]["mix.exs"] == f'{{:acorn, "{requirement}"}}'
 
 
-async def test_a_private_package(hub: TestHub, mara: Person) -> None:
+async def test_a_private_package_response_names_its_organization(
+    hub: TestHub, mara: Person
+) -> None:
     await hub.organization("forest", mara)
     published = await mara.publish(package("oak", description=None), repository="forest")
     value = (await mara.get("/api/repos/forest/packages/oak")).value
@@ -146,7 +150,9 @@ async def test_a_private_package(hub: TestHub, mara: Person) -> None:
     assert value["docs_html_url"] is None
 
 
-async def test_a_release(hub: TestHub, full_mara: Person) -> None:
+async def test_a_release_response_has_the_documented_fields(
+    hub: TestHub, full_mara: Person
+) -> None:
     await full_mara.publish(package("jason"))
     tarball = package(
         "acorn",
@@ -198,7 +204,9 @@ async def test_a_release(hub: TestHub, full_mara: Person) -> None:
     } | {"updated_at": answered["updated_at"]}
 
 
-async def test_downloads_of_a_release_as_a_series(hub: TestHub, mara: Person) -> None:
+async def test_release_downloads_are_grouped_and_filtered_by_date(
+    hub: TestHub, mara: Person
+) -> None:
     await mara.publish(package("acorn"))
     await _download(hub, "acorn", "1.0.0", {0: 9, 1: 1, 2: 2, 40: 4})
     today = hub.hub.now().date()
@@ -228,7 +236,9 @@ async def test_a_release_without_downloads_counts_zero(mara: Person) -> None:
     assert value["downloads"] in (0, [])
 
 
-async def test_the_caller(hub: TestHub, full_mara: Person) -> None:
+async def test_the_current_user_response_has_the_documented_fields(
+    hub: TestHub, full_mara: Person
+) -> None:
     await hub.organization("forest", full_mara)
     await full_mara.publish(package("acorn"))
     value = (await full_mara.get("/api/users/me")).value
@@ -253,7 +263,7 @@ async def test_the_caller(hub: TestHub, full_mara: Person) -> None:
     }
 
 
-async def test_a_caller_with_nothing_still_has_lists(mara: Person) -> None:
+async def test_a_new_user_response_has_empty_collections(mara: Person) -> None:
     for accept in ("application/json", ERLANG):
         value = (await mara.get("/api/users/me", Accept=accept)).value
         assert value["organizations"] == []
@@ -298,7 +308,7 @@ async def test_packages_of_a_user_come_public_first_then_by_repository_and_name(
     ]
 
 
-async def test_a_key(mara: Person) -> None:
+async def test_a_key_response_has_the_documented_fields(mara: Person) -> None:
     await mara.post("/api/keys", {"name": "laptop"})
     made = await mara.post(
         "/api/keys",
@@ -323,7 +333,7 @@ async def test_a_key(mara: Person) -> None:
     assert shown == value | {"secret": None}
 
 
-async def test_an_owner(hub: TestHub, mara: Person) -> None:
+async def test_an_owner_response_has_the_documented_fields(hub: TestHub, mara: Person) -> None:
     await hub.user("otto")
     await mara.publish(package("acorn"))
     await mara.put("/api/packages/acorn/owners/otto", {"level": "maintainer"})

@@ -1,4 +1,4 @@
-"""Short addresses: made by the API, followed by browsers."""
+"""Creating and following short URLs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.hexhub.hubs import TestHub
 LONG = "https://hex.pm/diffs?diffs[]=acorn:1.0.0:1.1.0&diffs[]=oak:1.0.0:2.0.0"
 
 
-async def test_a_short_address_leads_to_the_long_one(hub: TestHub) -> None:
+async def test_a_short_url_redirects_to_its_target(hub: TestHub) -> None:
     made = await hub.nobody.post("/api/short_url", {"url": LONG})
 
     assert made.status == 201
@@ -37,11 +37,11 @@ async def test_a_short_address_leads_to_the_long_one(hub: TestHub) -> None:
         "https://forest.hexorgs.pm",
     ],
 )
-async def test_addresses_of_hex_are_taken(hub: TestHub, url: str) -> None:
+async def test_hexpm_urls_can_be_shortened(hub: TestHub, url: str) -> None:
     assert (await hub.nobody.post("/api/short_url", {"url": url})).status == 201
 
 
-async def test_our_own_addresses_are_taken(hub: TestHub) -> None:
+async def test_hub_urls_can_be_shortened(hub: TestHub) -> None:
     answer = await hub.nobody.post("/api/short_url", {"url": f"{hub.hub.url}/packages/acorn"})
     assert answer.status == 201
 
@@ -66,14 +66,14 @@ async def test_our_own_addresses_are_taken(hub: TestHub) -> None:
         ("https://hex.pm:444/", "domain must match"),
     ],
 )
-async def test_other_addresses_are_refused(hub: TestHub, url: object, text: str) -> None:
+async def test_other_urls_cannot_be_shortened(hub: TestHub, url: object, text: str) -> None:
     answer = await hub.nobody.post("/api/short_url", {"url": url})
 
     assert answer.status == 422
     assert answer.errors["url"].startswith(text)
 
 
-async def test_an_unknown_code_leads_nowhere(hub: TestHub) -> None:
+async def test_an_unknown_short_code_is_404(hub: TestHub) -> None:
     assert (await hub.nobody.get("/l/abcde")).status == 404
 
 

@@ -29,7 +29,7 @@ async def testing(tmp_path: Path) -> AsyncIterator[TestHub]:
 
 
 @pytest.mark.parametrize(("method", "path"), ROUTES)
-async def test_outside_test_mode_they_are_not_there(
+async def test_testing_endpoints_are_404_outside_test_mode(
     hub: TestHub, mara: Person, method: str, path: str
 ) -> None:
     for person in (hub.nobody, mara):
@@ -43,7 +43,7 @@ async def test_private_packages_stay_private_outside_test_mode(hub: TestHub, mar
     assert (await hub.nobody.get("/repo/repos/forest/names")).status == 404
 
 
-async def test_the_suite_registers_and_makes_its_organization(testing: TestHub) -> None:
+async def test_test_mode_registers_users_and_creates_organizations(testing: TestHub) -> None:
     created = await testing.nobody.post(
         "/api/users", erlang={"username": "user", "email": "user@mail.com", "password": "hunter42"}
     )
@@ -61,7 +61,7 @@ async def test_the_suite_registers_and_makes_its_organization(testing: TestHub) 
     assert (await testing.nobody.post("/api/repo", {"name": "other"})).status == 401
 
 
-async def test_a_client_is_put_and_a_token_made(testing: TestHub) -> None:
+async def test_test_mode_creates_oauth_clients_and_tokens(testing: TestHub) -> None:
     await testing.user("mara")
     client = "00000000-0000-4000-8000-000000000001"
     for _ in range(2):
@@ -78,7 +78,7 @@ async def test_a_client_is_put_and_a_token_made(testing: TestHub) -> None:
     assert (unknown.status, unknown.value) == (400, {"error": "User not found"})
 
 
-async def test_a_device_is_let_in_without_a_person(testing: TestHub) -> None:
+async def test_test_mode_authorizes_a_device_without_a_browser(testing: TestHub) -> None:
     await testing.user("mara")
     none = await testing.nobody.get("/api/oauth_device_pending")
     assert (none.status, none.value) == (404, {"error": "No pending device codes"})

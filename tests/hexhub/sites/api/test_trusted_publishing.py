@@ -92,7 +92,7 @@ async def test_a_job_publishes_a_package_and_its_docs_without_a_secret(hub, mara
     assert made["workflow"] == ".github/workflows/publish.yml"
 
 
-async def test_the_audit_log_says_from_what_a_job_built_a_release(hub, mara, ci):
+async def test_the_audit_log_records_release_provenance(hub, mara, ci):
     await (await ci.key()).publish(package("core"), repository="acme")
     await mara.publish(package("core", "1.1.0"), repository="acme")
     path = "/api/repos/acme/packages/core/audit-logs"
@@ -102,7 +102,7 @@ async def test_the_audit_log_says_from_what_a_job_built_a_release(hub, mara, ci)
     assert "provenance" not in by_hand["params"]["release"]
 
 
-async def test_the_hub_signs_how_a_release_was_built(hub, mara, ci):
+async def test_the_hub_signs_a_provenance_attestation(hub, mara, ci):
     job = await ci.key()
     await job.publish(package("core"), repository="acme")
     await mara.publish(package("by_hand"))
@@ -119,7 +119,7 @@ async def test_the_hub_signs_how_a_release_was_built(hub, mara, ci):
     assert answer.status == 404
 
 
-async def test_a_key_of_a_job_publishes_and_fetches_and_does_no_more(hub, mara, ci):
+async def test_a_job_key_can_only_publish_and_fetch(hub, mara, ci):
     job = await ci.key()
     await job.publish(package("core"), repository="acme")
     assert (await job.get("/repos/acme/packages/core")).status == 200
@@ -137,19 +137,19 @@ async def test_a_key_of_a_job_publishes_and_fetches_and_does_no_more(hub, mara, 
     assert [answer.status for answer in refused] == [401] * len(refused)
 
 
-async def test_a_job_ends_its_key(hub, ci):
+async def test_a_job_can_revoke_its_key(hub, ci):
     job = await ci.key()
     assert (await job.delete(TOKEN)).status == 204
     assert (await job.publish(package("core"), repository="acme")).status == 401
 
 
-async def test_a_key_is_good_for_half_an_hour(hub, ci):
+async def test_a_job_key_expires_after_30_minutes(hub, ci):
     job = await ci.key()
     hub.clock.ahead += timedelta(minutes=31)
     assert (await job.publish(package("core"), repository="acme")).status == 401
 
 
-async def test_a_token_is_good_once(hub, ci):
+async def test_an_oidc_token_can_be_exchanged_only_once(hub, ci):
     for claims in ({"jti": "one"}, {"jti": None}):
         token = ci.token(**claims)
         assert (await ci.exchange(token)).status == 200
@@ -170,20 +170,20 @@ async def test_a_token_is_good_once(hub, ci):
         ({"repository": "evil/core"}, 403, "no publisher for evil/core"),
     ],
 )
-async def test_jobs_that_get_nothing(ci, claims, status, said):
+async def test_a_job_with_mismatched_claims_gets_no_key(ci, claims, status, said):
     answer = await ci.exchange(**claims)
     assert answer.status == status
     assert said in answer.value["message"]
 
 
-async def test_a_strangers_job_learns_nothing_of_packages(hub, mara, ci):
+async def test_a_refused_exchange_does_not_reveal_whether_a_package_exists(hub, mara, ci):
     """The same for a name that is there, with a publisher or without, and for one that is not."""
     before = await ci.exchange(repository="evil/core")
     await (await ci.key()).publish(package("core"), repository="acme")
     assert (await ci.exchange(repository="evil/core")).body == before.body
 
 
-async def test_no_token_and_an_issuer_that_is_away(hub, mara, ci):
+async def test_a_malformed_token_is_400_and_an_issuer_outage_is_503(hub, mara, ci):
     for body in ({}, {"jwt": 1}, {"jwt": "x"}, {"jwt": "a.b.c"}):
         assert (await hub.nobody.post(TOKEN, body)).status == 400
     ci.issuer.away = True
@@ -192,14 +192,14 @@ async def test_no_token_and_an_issuer_that_is_away(hub, mara, ci):
     assert ci.issuer.url not in answer.value["message"]
 
 
-async def test_a_name_that_was_given_to_another_gets_nothing(hub, ci):
+async def test_a_reassigned_source_repository_name_is_refused(hub, ci):
     await ci.key()
     answer = await ci.exchange(repository_id="75", jti="2")
     assert answer.status == 403
     assert "name was reassigned" in answer.value["message"]
 
 
-async def test_a_publisher_that_is_removed_ends_the_keys_of_its_jobs(hub, mara, ci):
+async def test_removing_a_publisher_revokes_its_job_keys(hub, mara, ci):
     job = await ci.key()
     (row,) = (await mara.get(PUBLISHERS)).value
     assert row["pinned"] == {"repository_id": "74", "repository_owner_id": "65"}
@@ -208,7 +208,7 @@ async def test_a_publisher_that_is_removed_ends_the_keys_of_its_jobs(hub, mara, 
     assert (await ci.exchange(jti="2")).status == 403
 
 
-async def test_a_refusal_is_told_to_the_owners(hub, mara, ci):
+async def test_a_refused_exchange_appears_in_the_package_audit_log(hub, mara, ci):
     await (await ci.key()).publish(package("core"), repository="acme")
     await ci.exchange(environment="staging", jti="2")
     log = (await mara.get("/api/repos/acme/packages/core/audit-logs")).value
@@ -216,7 +216,7 @@ async def test_a_refusal_is_told_to_the_owners(hub, mara, ci):
     assert "environment must be release" in refused["params"]["why"]
 
 
-async def test_only_trusted_publishers_may_release_where_the_owner_says_so(hub, mara, ci):
+async def test_a_restricted_package_accepts_only_trusted_publishers(hub, mara, ci):
     await (await ci.key()).publish(package("core"), repository="acme")
     await operate(hub, publishers.restrict, "acme", "core", True)
     answer = await mara.publish(package("core", "1.1.0"), repository="acme")
@@ -226,7 +226,7 @@ async def test_only_trusted_publishers_may_release_where_the_owner_says_so(hub, 
     assert (await job.publish(package("core", "1.1.0"), repository="acme")).status == 201
 
 
-async def test_a_public_package_is_published_for_the_owner_who_said_so(hub, mara, ci):
+async def test_a_public_package_publisher_works_while_its_creator_is_a_full_owner(hub, mara, ci):
     await mara.publish(package("pub"))
     where = "/api/packages/pub/publishers"
     said = {"issuer": "ci", "claims": {"repository": "mara/pub"}}
@@ -241,7 +241,7 @@ async def test_a_public_package_is_published_for_the_owner_who_said_so(hub, mara
     assert "no longer a full owner" in answer.value["message"]
 
 
-async def test_the_same_by_oauths_token_exchange(hub, ci):
+async def test_oauth_token_exchange_issues_a_job_key(hub, ci):
     body = {
         "grant_type": "urn:ietf:params:oauth:grant-type:token-exchange",
         "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
@@ -270,19 +270,19 @@ async def test_the_same_by_oauths_token_exchange(hub, ci):
         ({"issuer": 1, "claims": {"repository": "a/b"}}, "issuer"),
     ],
 )
-async def test_publishers_that_are_none(mara, ci, body, field):
+async def test_an_invalid_publisher_is_422(mara, ci, body, field):
     answer = await mara.post(PUBLISHERS, body)
     assert answer.status == 422
     assert field in answer.errors
 
 
-async def test_an_issuer_that_goes_takes_its_publishers_along(hub, mara, ci):
+async def test_removing_an_issuer_deletes_its_publishers(hub, mara, ci):
     assert await operate(hub, issuers.remove, "ci") == 1
     assert (await mara.get(PUBLISHERS)).value == []
     assert (await ci.exchange()).status == 400
 
 
-async def test_publishers_go_with_a_package_to_another_repository(hub, mara, ci):
+async def test_publishers_follow_a_moved_package(hub, mara, ci):
     job = await ci.key()
     await job.publish(package("core"), repository="acme")
     await operate(hub, package_moves.move, "acme", "core", "hexpm")
@@ -295,7 +295,7 @@ async def test_publishers_go_with_a_package_to_another_repository(hub, mara, ci)
     assert (await ci.exchange(jti="3")).value["packages"] == ["acme/core"]
 
 
-async def test_publishers_end_with_a_package_that_is_removed(hub, mara, ci):
+async def test_removing_a_package_deletes_its_publishers(hub, mara, ci):
     job = await ci.key()
     await job.publish(package("core"), repository="acme")
     await operate(hub, removals.remove_package, "acme", "core", "never ours")
@@ -303,7 +303,7 @@ async def test_publishers_end_with_a_package_that_is_removed(hub, mara, ci):
     assert (await ci.exchange(jti="2")).status == 403
 
 
-async def test_publishers_end_with_a_public_package_that_is_reverted(hub, mara, ci):
+async def test_reverting_a_public_package_deletes_its_publishers(hub, mara, ci):
     where = "/api/packages/pub"
     await mara.publish(package("pub"))
     await mara.post(f"{where}/publishers", {"issuer": "ci", "claims": {"repository": "mara/pub"}})

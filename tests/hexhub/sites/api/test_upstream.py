@@ -1,4 +1,4 @@
-"""The API's answers from the upstream."""
+"""API responses for upstream packages."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.hexhub.packages import package
 
 
 @pytest.mark.parametrize("path", ["packages/pine", "packages/pine/releases/1.0.0"])
-async def test_a_package_of_the_upstream_is_shown_marked_and_kept(pair: Pair, path: str) -> None:
+async def test_an_upstream_package_response_is_marked_and_cached(pair: Pair, path: str) -> None:
     await pair.publish("pine", "1.0.0")
     theirs = (await pair.upstream.nobody.get(f"/api/{path}")).value
     first = await pair.get(f"/api/{path}")
@@ -27,7 +27,7 @@ async def test_a_package_of_the_upstream_is_shown_marked_and_kept(pair: Pair, pa
     assert (kept.value, kept.headers["X-Cache"]) == (theirs, "STALE")
 
 
-async def test_it_speaks_erlang_and_answers_conditions(pair: Pair) -> None:
+async def test_upstream_responses_support_erlang_format_and_etags(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     first = await pair.get("/api/packages/pine", accept=ERLANG)
     assert first.value["name"] == "pine"
@@ -35,7 +35,7 @@ async def test_it_speaks_erlang_and_answers_conditions(pair: Pair) -> None:
     assert again.status == 304
 
 
-async def test_a_package_of_ours_is_ours(pair: Pair) -> None:
+async def test_a_hosted_package_is_never_requested_upstream(pair: Pair) -> None:
     await pair.mara.publish(package("mine"))
     answer = await pair.get("/api/packages/mine")
     assert "X-HexHub-Origin" not in answer.headers
@@ -43,17 +43,17 @@ async def test_a_package_of_ours_is_ours(pair: Pair) -> None:
     assert not [path for path in pair.between.requests if "mine" in path]
 
 
-async def test_a_name_that_the_upstream_does_not_list_is_not_asked_for(pair: Pair) -> None:
+async def test_an_unlisted_name_is_not_requested_upstream(pair: Pair) -> None:
     assert (await pair.get("/api/packages/nothing_at_all")).status == 404
     assert set(pair.between.requests) == {"/names"}
 
 
-async def test_an_upstream_that_cannot_be_reached_is_not_a_missing_package(pair: Pair) -> None:
+async def test_an_unreachable_upstream_is_503_instead_of_404(pair: Pair) -> None:
     pair.between.fault = "503"
     assert (await pair.get("/api/packages/pine")).status == 503
 
 
-async def test_a_carried_list_of_names_has_the_last_word_where_nobody_is_ever_asked(
+async def test_an_offline_hub_returns_404_for_names_absent_from_its_cached_list(
     pair: Pair,
 ) -> None:
     """A publisher's client asks this way whether a name is new, and needs a 404 to go on."""
@@ -69,14 +69,14 @@ async def test_a_carried_list_of_names_has_the_last_word_where_nobody_is_ever_as
     assert (await pair.get("/api/packages/pine")).status == 503
 
 
-async def test_organizations_are_never_looked_for_upstream(pair: Pair) -> None:
+async def test_organization_packages_are_never_requested_upstream(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     await pair.hub.organization("acme", pair.mara)
     assert (await pair.mara.get("/api/repos/acme/packages/pine")).status == 404
     assert pair.between.total == 0
 
 
-async def test_search_shows_ours_first_and_the_upstreams_after(pair: Pair) -> None:
+async def test_search_lists_hosted_packages_before_upstream_ones(pair: Pair) -> None:
     await pair.mara.publish(package("zz_pine"))
     await pair.publish("pine_a", "1.0.0")
     await pair.publish("pine_b", "1.0.0")
@@ -89,14 +89,14 @@ async def test_search_shows_ours_first_and_the_upstreams_after(pair: Pair) -> No
     assert pages == [["zz_pine", "pine_a"], ["pine_b"], []]
 
 
-async def test_search_goes_on_without_the_upstream(pair: Pair) -> None:
+async def test_search_returns_hosted_packages_during_an_outage(pair: Pair) -> None:
     await pair.mara.publish(package("pine_mine"))
     pair.between.fault = "503"
     found = await pair.get("/api/packages?search=pine")
     assert [each["name"] for each in found.value] == ["pine_mine"]
 
 
-async def test_a_search_for_a_private_or_reserved_name_is_not_told(pair: Pair) -> None:
+async def test_a_search_for_a_private_or_reserved_name_is_not_sent_upstream(pair: Pair) -> None:
     hub = pair.hub.hub
     await hub.store.transact(upstream_names.reserve, OPERATOR, "acme_*", hub.now())
     await pair.hub.organization("acme", pair.mara)
@@ -107,7 +107,9 @@ async def test_a_search_for_a_private_or_reserved_name_is_not_told(pair: Pair) -
     assert pair.between.requests["/api/packages"] == asked == 0
 
 
-async def test_a_search_tells_neither_organizations_nor_parts_of_private_names(pair: Pair) -> None:
+async def test_organization_names_and_private_name_fragments_are_not_sent_upstream(
+    pair: Pair,
+) -> None:
     await pair.hub.organization("acme", pair.mara)
     await pair.mara.publish(package("payroll_2985"), repository="acme")
     await pair.publish("pine_a", "1.0.0")
@@ -118,7 +120,7 @@ async def test_a_search_tells_neither_organizations_nor_parts_of_private_names(p
     assert [each["name"] for each in found.value] == ["pine_a"]
 
 
-async def test_a_part_of_a_private_name_that_the_upstream_has_too_is_looked_for(pair: Pair) -> None:
+async def test_a_fragment_that_matches_a_public_name_is_searched_upstream(pair: Pair) -> None:
     await pair.hub.organization("acme", pair.mara)
     await pair.mara.publish(package("acme_pine"), repository="acme")
     await pair.publish("pine_a", "1.0.0")
@@ -126,13 +128,13 @@ async def test_a_part_of_a_private_name_that_the_upstream_has_too_is_looked_for(
     assert [each["name"] for each in found.value] == ["pine_a"]
 
 
-async def test_downloads_by_the_api_answer_with_the_file_of_the_upstream(pair: Pair) -> None:
+async def test_the_download_endpoint_returns_an_upstream_tarball(pair: Pair) -> None:
     body = await pair.publish("pine", "1.0.0")
     answer = await pair.get("/api/packages/pine/releases/1.0.0/download")
     assert (answer.status, answer.body) == (200, body)
 
 
-async def test_what_a_package_of_the_upstream_lacks_is_named(pair: Pair) -> None:
+async def test_an_upstream_404_names_the_missing_package_version_or_docs(pair: Pair) -> None:
     await pair.publish("pine", "1.0.0")
     for path, said in (
         ("pine/releases/1.0.0/docs/download", "pine 1.0.0 has no documentation."),

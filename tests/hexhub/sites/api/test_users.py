@@ -85,7 +85,7 @@ async def test_an_account_may_have_no_password_and_its_address_in_a_list(
         ({"full_name": "x" * 256}, {"full_name": "should be at most 255 character(s)"}),
     ],
 )
-async def test_what_an_account_may_not_be(
+async def test_an_invalid_registration_is_422(
     open_hub: TestHub, name: str, changed: dict[str, object], errors: object
 ) -> None:
     if (await open_hub.nobody.get("/api/users/taken")).status == 404:
@@ -123,7 +123,7 @@ async def test_an_organization_is_found_as_a_user(hub: TestHub, mara: Person, na
     assert (answer.status, answer.value["username"]) == (200, name)
 
 
-async def test_no_answer_holds_a_password_hash_or_a_secret(
+async def test_no_response_holds_a_password_hash_or_a_secret(
     hub: TestHub, mara: Person, name: str
 ) -> None:
     person = await hub.user(name, password="a good password")
@@ -180,7 +180,7 @@ async def resources(hub: TestHub, mara: Person) -> None:
         (("repositories",), "domain=repository", 403),
     ],
 )
-async def test_whether_a_key_has_a_permission(
+async def test_the_auth_endpoint_checks_a_keys_permission(
     hub: TestHub, permissions: tuple[str, ...], query: str, status: int
 ) -> None:
     key = await hub.key("mara", *permissions)
@@ -195,7 +195,7 @@ async def test_whether_a_key_has_a_permission(
         assert answer.value["key"]["owner"] == {"type": "user", "name": "mara"}
 
 
-async def test_the_answer_names_key_and_owner(hub: TestHub) -> None:
+async def test_the_auth_endpoint_returns_the_key_and_its_owner(hub: TestHub) -> None:
     key = await hub.key("forest", "repository:forest", organization=True)
     answer = await key.request(
         "GET", "/api/auth?domain=repository&resource=forest", headers={"Accept": ERLANG}
@@ -209,13 +209,13 @@ async def test_the_answer_names_key_and_owner(hub: TestHub) -> None:
     assert answer.value["key"]["name"].startswith("test")
 
 
-async def test_an_organization_key_asks_only_for_its_own(hub: TestHub) -> None:
+async def test_an_organization_key_is_authorized_only_for_its_repository(hub: TestHub) -> None:
     key = await hub.key("forest", "repositories", organization=True)
     assert (await key.get("/api/auth?domain=repositories")).status == 200
     assert (await key.get("/api/auth?domain=repository&resource=birch")).status == 403
 
 
-async def test_a_domain_is_needed_before_anything_else(hub: TestHub, mara: Person) -> None:
+async def test_the_auth_endpoint_requires_a_domain(hub: TestHub, mara: Person) -> None:
     for caller in (hub.nobody, mara):
         answer = await caller.get("/api/auth")
         assert answer.value == {
@@ -224,7 +224,9 @@ async def test_a_domain_is_needed_before_anything_else(hub: TestHub, mara: Perso
         }
 
 
-async def test_nobody_and_a_password_have_no_permission(hub: TestHub, name: str) -> None:
+async def test_the_auth_endpoint_rejects_anonymous_and_password_callers(
+    hub: TestHub, name: str
+) -> None:
     await hub.user(name, password="a good password")
     answer = await hub.nobody.get("/api/auth?domain=api")
     assert (answer.status, answer.value["message"]) == (401, "missing authentication information")
@@ -232,7 +234,7 @@ async def test_nobody_and_a_password_have_no_permission(hub: TestHub, name: str)
     assert (answer.status, answer.value["message"]) == (401, "key not authorized for this action")
 
 
-async def test_basic_may_be_switched_off(tmp_path: Path) -> None:
+async def test_basic_authentication_can_be_disabled(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, basic_auth="off") as hub:
         person = await hub.user("mara", password="a good password")
         answer = await hub.basic("mara", "a good password").get("/api/users/me")
@@ -244,7 +246,9 @@ async def test_basic_may_be_switched_off(tmp_path: Path) -> None:
     )
 
 
-async def test_organizations_keep_their_places_when_one_is_added(hub: TestHub, name: str) -> None:
+async def test_adding_an_organization_preserves_the_order_of_the_others(
+    hub: TestHub, name: str
+) -> None:
     """`mix hex.publish` asks for one by its number."""
     person = await hub.user(name)
     for organization in (f"z{name}", f"a{name}"):

@@ -1,4 +1,4 @@
-"""Webhooks by the API: made, changed and removed by administrators of the organization alone."""
+"""Organization administrators manage webhooks through the API."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ async def mara(hub: TestHub) -> Person:
     return mara
 
 
-async def test_a_hook_is_made_shown_changed_and_removed(hub: TestHub, mara: Person) -> None:
+async def test_a_webhook_is_created_shown_updated_and_deleted(hub: TestHub, mara: Person) -> None:
     made = await mara.post(PATH, {"url": SLACK, "events": ["release.*"]})
     assert made.status == 201
     value = made.value
@@ -57,7 +57,9 @@ async def test_a_hook_is_made_shown_changed_and_removed(hub: TestHub, mara: Pers
     assert value["secret"].encode() not in kept
 
 
-async def test_nothing_of_a_hook_lies_open_in_the_tables(hub: TestHub, mara: Person) -> None:
+async def test_webhook_urls_and_secrets_are_not_stored_in_plaintext(
+    hub: TestHub, mara: Person
+) -> None:
     secret = (await mara.post(PATH, {"url": SLACK})).value["secret"]
     with hub.hub.store.view() as view:
         (row,) = view.scan(Hook)
@@ -86,12 +88,12 @@ async def test_nothing_of_a_hook_lies_open_in_the_tables(hub: TestHub, mara: Per
         ({"url": SLACK, "events": ["[" * 60]}, "events"),
     ],
 )
-async def test_what_cannot_be_is_refused(mara: Person, given: dict[str, Any], field: str) -> None:
+async def test_an_invalid_webhook_is_422(mara: Person, given: dict[str, Any], field: str) -> None:
     answer = await mara.post(PATH, given)
     assert (answer.status, list(answer.errors)) == (422, [field])
 
 
-async def test_only_administrators_know_of_them(hub: TestHub, mara: Person) -> None:
+async def test_only_administrators_can_access_webhooks(hub: TestHub, mara: Person) -> None:
     one = (await mara.post(PATH, {"url": SLACK})).headers["Location"]
     tomas = await hub.key("tomas", "api")
     for who in (tomas, hub.nobody):
@@ -108,9 +110,7 @@ async def test_only_administrators_know_of_them(hub: TestHub, mara: Person) -> N
             assert answer.status in (401, 403, 404), (method, path)
 
 
-async def test_an_event_is_queued_with_its_change_for_whom_it_concerns(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_an_event_is_queued_only_for_its_organization(hub: TestHub, mara: Person) -> None:
     await mara.post(PATH, {"url": SLACK, "events": ["release.*"]})
     await mara.post("/api/orgs/other/hooks", {"url": SLACK})
     archive = tarball("core", "1.0.0", {"src/core.erl": b"-module(core).\n"})

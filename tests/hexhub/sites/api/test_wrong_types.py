@@ -1,4 +1,4 @@
-"""Whatever a body holds, in JSON or as an Erlang term: the answer is a map of errors, never a 500."""
+"""Wrong types in JSON and Erlang bodies cause validation errors, and never a 500."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ async def world(hub: TestHub) -> Person:
     others=st.dictionaries(st.sampled_from(ALSO), values, max_size=1),
     erlang=st.booleans(),
 )
-async def test_wrong_types_are_refused_with_a_map(
+async def test_wrong_field_types_return_validation_errors_instead_of_500(
     world: Person, target: tuple[str, str, str], value: Any, others: dict[str, Any], erlang: bool
 ) -> None:
     method, path, field = target
@@ -119,7 +119,7 @@ async def test_wrong_types_are_refused_with_a_map(
         assert errors
 
 
-async def test_bodies_that_are_no_objects_are_answered(world: Person) -> None:
+async def test_a_non_object_body_causes_no_server_error(world: Person) -> None:
     for method, path in sorted(BODIES):
         for body in NO_OBJECTS:
             answer = await world.request(

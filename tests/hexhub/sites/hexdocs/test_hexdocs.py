@@ -1,4 +1,4 @@
-"""Documentation at its addresses, and the walls around it."""
+"""Serving, sandboxing and authorizing package documentation."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ async def ecto(hub: TestHub, mara: Person) -> Person:
     return hub.nobody
 
 
-async def test_the_newest_stable_version_stands_without_a_version(ecto: Person) -> None:
+async def test_an_unversioned_url_serves_the_newest_stable_docs(ecto: Person) -> None:
     assert (await ecto.get("/docs/ecto/version.txt")).body == b"1.1.0"
     assert (await ecto.get("/docs/ecto/2.0.0-rc.1/version.txt")).body == b"2.0.0-rc.1"
     assert b"hello" in (await ecto.get("/docs/ecto/")).body
@@ -78,13 +78,13 @@ async def test_a_sandboxed_page_follows_the_theme_of_the_hub(ecto: Person) -> No
     assert neither.startswith("<!doctype html><script>")
 
 
-async def test_the_archive_is_still_the_repository_s(ecto: Person) -> None:
+async def test_the_docs_archive_url_still_serves_the_archive(ecto: Person) -> None:
     answer = await ecto.get("/docs/ecto-1.0.0.tar.gz")
     assert answer.status == 200
     assert gzip.decompress(answer.body)
 
 
-async def test_the_version_menu_is_of_this_moment(ecto: Person, mara: Person) -> None:
+async def test_the_version_menu_reflects_current_releases(ecto: Person, mara: Person) -> None:
     answer = await ecto.get("/docs/ecto/1.0.0/docs_config.js")
     assert answer.headers["Content-Type"] == "text/javascript; charset=utf-8"
     assert b'{"version":"v1.1.0","url":"/docs/ecto/1.1.0","latest":true}' in answer.body
@@ -95,7 +95,7 @@ async def test_the_version_menu_is_of_this_moment(ecto: Person, mara: Person) ->
     assert b'"url":"/docs/ecto/1.0.0","latest":true,"retired":true' in answer.body
 
 
-async def test_content_types_come_from_names_alone(ecto: Person) -> None:
+async def test_content_types_depend_only_on_the_file_name(ecto: Person) -> None:
     for path, wanted in {
         "style.css": "text/css; charset=utf-8",
         "dist/app-0123ABCD.js": "text/javascript; charset=utf-8",
@@ -107,21 +107,21 @@ async def test_content_types_come_from_names_alone(ecto: Person) -> None:
         assert answer.headers["X-Content-Type-Options"] == "nosniff"
 
 
-async def test_files_are_compressed_for_those_who_take_it(ecto: Person) -> None:
+async def test_docs_are_compressed_when_the_client_accepts_gzip(ecto: Person) -> None:
     plain = await ecto.get("/docs/ecto/style.css")
     small = await ecto.get("/docs/ecto/style.css", Accept_Encoding="gzip")
     assert small.headers["Content-Encoding"] == "gzip"
     assert gzip.decompress(small.body) == plain.body == PAGES["style.css"]
 
 
-async def test_what_a_browser_has_is_not_sent_again(ecto: Person) -> None:
+async def test_a_matching_docs_etag_returns_304(ecto: Person) -> None:
     for path in ("style.css", "", "docs_config.js"):
         first = await ecto.get(f"/docs/ecto/{path}")
         again = await ecto.get(f"/docs/ecto/{path}", If_None_Match=first.headers["ETag"])
         assert (again.status, again.body) == (304, b"")
 
 
-async def test_hashed_assets_are_kept_for_ever_and_pages_briefly(ecto: Person) -> None:
+async def test_hashed_assets_are_immutable_and_pages_are_cached_briefly(ecto: Person) -> None:
     asset = await ecto.get("/docs/ecto/1.0.0/dist/app-0123ABCD.js")
     assert "immutable" in asset.headers["Cache-Control"]
     page = await ecto.get("/docs/ecto/1.0.0/")
@@ -153,13 +153,13 @@ async def test_a_message_of_a_missing_page_is_escaped(ecto: Person) -> None:
     assert b"<script" not in answer.body
 
 
-async def test_the_map_lists_pages_but_not_the_missing_one(ecto: Person) -> None:
+async def test_the_sitemap_omits_the_404_page(ecto: Person) -> None:
     answer = await ecto.get("/docs/ecto/sitemap.xml")
     assert b"/docs/ecto/index.html</loc>" in answer.body
     assert b"404.html" not in answer.body
 
 
-async def test_everything_of_strangers_is_in_a_sandbox(ecto: Person) -> None:
+async def test_all_uploaded_docs_have_a_sandbox_policy(ecto: Person) -> None:
     for path in ("", "evil.svg", "dist/app-0123ABCD.js", "docs_config.js"):
         answer = await ecto.get(f"/docs/ecto/1.0.0/{path}")
         policy = answer.headers["Content-Security-Policy"]
@@ -203,14 +203,14 @@ async def signed_in(hub: TestHub, name: str) -> Browser:
     return browser
 
 
-async def test_strangers_are_sent_to_sign_in_whatever_they_ask_for(acme: TestHub) -> None:
+async def test_anonymous_requests_for_private_docs_redirect_to_sign_in(acme: TestHub) -> None:
     for path in ("/repos/acme/docs/ledger/", "/repos/acme/docs/nothing/", "/repos/none/docs/x/"):
         answer = await acme.nobody.get(path)
         assert answer.status == 302
         assert "/login?return=" in answer.headers["Location"]
 
 
-async def test_who_is_no_member_learns_nothing(acme: TestHub) -> None:
+async def test_non_members_cannot_distinguish_private_from_missing_docs(acme: TestHub) -> None:
     eve = await signed_in(acme, "eve")
     existing = await eve.get("/repos/acme/docs/ledger/")
     missing = await eve.get("/repos/acme/docs/nothing/")
@@ -218,7 +218,7 @@ async def test_who_is_no_member_learns_nothing(acme: TestHub) -> None:
     assert existing.text.replace("ledger", "") == missing.text.replace("nothing", "")
 
 
-async def test_a_member_reads_by_an_address_that_needs_no_cookie(acme: TestHub) -> None:
+async def test_private_docs_use_a_token_url_without_a_cookie(acme: TestHub) -> None:
     tomas = await signed_in(acme, "tomas")
     page = await tomas.get("/repos/acme/docs/ledger/1.0.0/")
     assert page.status == 302
@@ -291,7 +291,9 @@ def _refused(answer: Answer) -> bool:
     return answer.status == 302 and "~" not in answer.headers["Location"]
 
 
-async def test_a_token_is_good_for_one_place_and_some_minutes(acme: TestHub, mara: Person) -> None:
+async def test_a_docs_token_is_limited_to_one_release_and_expires(
+    acme: TestHub, mara: Person
+) -> None:
     await publish(mara, "other", "1.0.0", "acme")
     await publish(mara, "ledger", "1.1.0", "acme")
     token = await _token(acme)
@@ -306,7 +308,7 @@ async def test_a_token_is_good_for_one_place_and_some_minutes(acme: TestHub, mar
     assert _refused(await acme.nobody.get(good))
 
 
-async def test_the_version_menu_leads_on_without_a_cookie_and_no_longer(
+async def test_version_menu_tokens_expire_with_the_original_token(
     acme: TestHub, mara: Person
 ) -> None:
     """ExDoc asks by `fetch` whether a page is in the other version."""
@@ -397,7 +399,7 @@ async def test_the_docs_host_sandboxes_pages_too(elsewhere: TestHub) -> None:
     assert b'"url":"/ecto/1.0.0"' in config.body
 
 
-async def test_the_docs_host_has_nothing_else(elsewhere: TestHub) -> None:
+async def test_the_docs_host_serves_no_other_routes(elsewhere: TestHub) -> None:
     for path in ("/login", "/api/packages", "/dashboard", "/names", "/health"):
         answer = await elsewhere.nobody.request("GET", path, **_docs())
         assert answer.status in (302, 404)
@@ -405,7 +407,9 @@ async def test_the_docs_host_has_nothing_else(elsewhere: TestHub) -> None:
         assert answer.body == b"" or b"documentation" in answer.body
 
 
-async def test_private_docs_on_their_host_go_by_the_hub_s_session(elsewhere: TestHub) -> None:
+async def test_the_docs_host_authorizes_private_docs_through_the_hub_session(
+    elsewhere: TestHub,
+) -> None:
     mara = await elsewhere.user("mara", password=PASSWORD)
     await elsewhere.organization("acme", mara)
     await publish(mara, "ledger", "1.0.0", "acme")
@@ -419,7 +423,7 @@ async def test_private_docs_on_their_host_go_by_the_hub_s_session(elsewhere: Tes
     assert page.body.endswith(PAGES["index.html"])
 
 
-async def test_where_only_members_read_public_docs_need_a_reader(tmp_path: Path) -> None:
+async def test_a_closed_hub_requires_sign_in_for_public_docs(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, anonymous_read="false") as hub:
         mara = await hub.user("mara", password=PASSWORD)
         await publish(mara, "ecto", "1.0.0")

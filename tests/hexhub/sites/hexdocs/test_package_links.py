@@ -66,7 +66,7 @@ async def _release(user, repository, name, page=None, **metadata):
         ("page.md", "<{}>"),
     ],
 )
-async def test_link_forms(hub, mara, file, syntax):
+async def test_links_to_hosted_packages_are_rewritten_in_every_syntax(hub, mara, file, syntax):
     await hub.organization("acme", mara)
     for name in ("my_core", "renamed", "forked"):
         await _release(mara, "hexpm", name)
@@ -138,7 +138,7 @@ async def test_pages_keep_their_compression_and_their_etag(hub: TestHub, mara: P
     assert (again.status, again.body) == (304, b"")
 
 
-async def test_a_private_name_is_not_told_to_strangers(hub: TestHub) -> None:
+async def test_private_docs_link_to_the_hub_instead_of_hexpm(hub: TestHub) -> None:
     mara = await hub.user("mara", password="a good password")
     await hub.organization("acme", mara)
     await _publish(mara, "acme")
@@ -150,7 +150,7 @@ async def test_a_private_name_is_not_told_to_strangers(hub: TestHub) -> None:
     assert "hex.pm" not in page.text
 
 
-async def test_a_host_of_its_own_leads_to_the_hub(tmp_path: Path) -> None:
+async def test_links_on_the_docs_host_point_to_the_hub(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, docs_host="docs.example") as hub:
         await _publish(await hub.user("mara"))
         host = {"Host": "docs.example"}

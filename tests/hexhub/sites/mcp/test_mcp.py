@@ -1,4 +1,4 @@
-"""Assistants ask by the protocol's own client, in the revision with and without a handshake."""
+"""MCP tools through the official client, in the protocol revisions with and without a handshake."""
 
 from __future__ import annotations
 
@@ -83,7 +83,9 @@ async def ask(client: Client, tool: str, **arguments: str) -> str:
 
 
 @pytest.mark.parametrize("mode", MODES)
-async def test_how_do_i_call_the_retry_function(hub: TestHub, mara: Person, mode: str) -> None:
+async def test_an_assistant_finds_and_reads_private_function_docs(
+    hub: TestHub, mara: Person, mode: str
+) -> None:
     key = await hub.key("mara", "mcp")
     async with assistant(key, mode) as client:
         tools = (await client.list_tools()).tools
@@ -106,7 +108,7 @@ async def test_how_do_i_call_the_retry_function(hub: TestHub, mara: Person, mode
 
 
 @pytest.mark.parametrize("mode", MODES)
-async def test_versions_are_those_that_the_hub_serves(
+async def test_tools_report_only_versions_that_the_rules_allow(
     hub: TestHub, mara: Person, mode: str
 ) -> None:
     rule = release_rules.build_rule(
@@ -129,7 +131,7 @@ async def test_versions_are_those_that_the_hub_serves(
         assert "high: acme/core 2.1.0" in await ask(client, "check_lock", lock=lock)
 
 
-async def test_what_is_private_does_not_exist_for_others(hub: TestHub, mara: Person) -> None:
+async def test_private_packages_look_missing_to_non_members(hub: TestHub, mara: Person) -> None:
     sam = await hub.user("sam", permissions=("mcp",))
     for who in (sam, hub.nobody):
         async with assistant(who) as client:
@@ -157,14 +159,14 @@ async def test_a_key_that_may_not_read_files_reads_no_private_docs(
         assert "needs the permission mcp" in await ask(client, "read_docs", package="acme/core")
 
 
-async def test_the_permission_is_good_for_nothing_else(hub: TestHub, mara: Person) -> None:
+async def test_an_mcp_key_cannot_use_the_api_or_repository(hub: TestHub, mara: Person) -> None:
     key = await hub.key("mara", "mcp")
     for path in ("/api/users/me", "/api/repos/acme/packages/core"):
         assert (await key.get(path)).status == 401
     assert (await key.get("/repos/acme/packages/core")).status == 404
 
 
-async def test_long_answers_come_in_parts(hub: TestHub, mara: Person) -> None:
+async def test_long_results_are_paginated_with_a_cursor(hub: TestHub, mara: Person) -> None:
     lines = "".join(f"<p>Line {n} über alles</p>" for n in range(4000))
     archive = docs_archive({"index.html": f"<main>{lines}</main>".encode()})
     assert (await mara.post("/api/packages/acorn/releases/1.0.0/docs", data=archive)).status == 201
@@ -200,7 +202,9 @@ async def test_a_page_of_five_megabytes_is_read(hub: TestHub, mara: Person) -> N
         assert "[More follows: call again with cursor" in whole
 
 
-async def test_what_is_not_there_is_named(hub: TestHub, mara: Person) -> None:
+async def test_tool_errors_name_the_missing_resource_or_parameter(
+    hub: TestHub, mara: Person
+) -> None:
     async with assistant(mara) as client:
         for asked, said in {
             "nothing": "there is no package nothing, or you do not have access",
@@ -227,14 +231,14 @@ async def test_what_is_not_there_is_named(hub: TestHub, mara: Person) -> None:
         ({"MCP-Protocol-Version": "2026-07-28"}, {"jsonrpc": "2.0", "id": 1, "method": "ping"}, 400, -32602),
     ],
 )  # fmt: skip
-async def test_wrong_messages_are_refused_by_the_protocols_codes(
+async def test_invalid_messages_get_json_rpc_error_codes(
     hub: TestHub, headers: dict[str, str], message: dict[str, object], status: int, code: int
 ) -> None:
     answer = await hub.nobody.post("/mcp", message, headers=headers)
     assert (answer.status, answer.value["error"]["code"]) == (status, code)
 
 
-async def test_who_is_let_in(hub: TestHub, mara: Person) -> None:
+async def test_the_mcp_endpoint_checks_origin_and_credentials(hub: TestHub, mara: Person) -> None:
     message = {"jsonrpc": "2.0", "id": 1, "method": "ping"}
     foreign = await mara.post("/mcp", message, headers={"Origin": "https://evil.example"})
     assert foreign.status == 403

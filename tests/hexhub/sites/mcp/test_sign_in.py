@@ -1,4 +1,4 @@
-"""An assistant signs in: by a document at its address, for the tools alone."""
+"""OAuth for MCP clients: metadata documents, registration and scopes."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ async def browser(hub: TestHub, monkeypatch: pytest.MonkeyPatch) -> Browser:
     return browser
 
 
-async def test_a_token_for_assistants_opens_nothing_else(hub: TestHub, browser: Browser) -> None:
+async def test_an_mcp_token_cannot_use_the_api(hub: TestHub, browser: Browser) -> None:
     resource = {"resource": f"{hub.hub.url}/mcp"}
     page = await browser.get("/oauth/authorize?" + urlencode(ASKED | resource))
     assert "Helper" in page.text
@@ -78,25 +78,27 @@ async def test_a_token_for_assistants_opens_nothing_else(hub: TestHub, browser: 
         {"redirect_uri": "http://127.0.0.1:51234/other"},
     ],
 )
-async def test_an_application_is_answered_at_its_own_addresses(
+async def test_an_unregistered_redirect_uri_is_rejected(
     hub: TestHub, browser: Browser, changed: dict[str, str]
 ) -> None:
     page = await browser.get("/oauth/authorize?" + urlencode(ASKED | changed))
     assert page.status == 400
 
 
-async def test_more_than_the_tools_is_not_given(hub: TestHub, browser: Browser) -> None:
+async def test_an_mcp_client_cannot_request_the_api_scope(hub: TestHub, browser: Browser) -> None:
     page = await browser.get("/oauth/authorize?" + urlencode(ASKED | {"scope": "api"}))
     assert "error=invalid_request" in page.location
 
 
-async def test_another_resource_is_refused(hub: TestHub, browser: Browser) -> None:
+async def test_authorization_for_another_resource_is_refused(
+    hub: TestHub, browser: Browser
+) -> None:
     other = {"resource": "https://elsewhere.example/mcp"}
     page = await browser.get("/oauth/authorize?" + urlencode(ASKED | other))
     assert "error=invalid_request" in page.location
 
 
-async def test_an_address_of_this_network_is_never_asked(hub: TestHub) -> None:
+async def test_a_client_document_is_never_fetched_from_loopback(hub: TestHub) -> None:
     with pytest.raises(client_documents.BadRequest):
         await client_documents._document("https://127.0.0.1/client.json")
 

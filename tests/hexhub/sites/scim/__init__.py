@@ -1,1 +1,1 @@
-"""SCIM: the company's directory."""
+"""Tests of SCIM provisioning."""

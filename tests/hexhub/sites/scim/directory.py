@@ -1,4 +1,4 @@
-"""A company's directory for tests: it shows the token, and speaks as Okta or Entra ID do."""
+"""A SCIM client that behaves like Okta or Entra ID."""
 
 from __future__ import annotations
 

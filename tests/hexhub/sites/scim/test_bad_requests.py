@@ -1,4 +1,4 @@
-"""Whatever a directory sends gets an error of SCIM, and never a fault."""
+"""Invalid SCIM requests get a SCIM error, and never a server error."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ async def send(directory, method, path, body, kind="application/scim+json"):
     return answer
 
 
-async def test_bodies_that_are_none_are_refused(directory):
+async def test_malformed_or_oversized_bodies_are_rejected(directory):
     deep = b'{"userName": ' + b"[" * 100_000
     for body in (b"", b"{", b"[]", b"null", b'{"userName": "\\ud800"}', b"\xff", deep):
         assert (await send(directory, "POST", "/Users", body)).status == 400
@@ -33,7 +33,7 @@ async def test_bodies_that_are_none_are_refused(directory):
     assert (await send(directory, "POST", "/Users", b"[" + b"[]," * 200_000 + b"0]")).status == 413
 
 
-async def test_values_that_do_not_fit_are_refused(directory):
+async def test_invalid_attribute_values_are_400(directory):
     for wrong in (
         {"userName": ""},
         {"userName": 5},
@@ -51,7 +51,7 @@ async def test_values_that_do_not_fit_are_refused(directory):
     assert (await directory.ask("GET", "/Groups")).value["totalResults"] == 0
 
 
-async def test_changes_of_nothing_are_refused(directory):
+async def test_invalid_patch_operations_and_targets_are_rejected(directory):
     user = await directory.add("mara", "1")
     group = await directory.group("developers", user)
     for path, operation in (
@@ -70,7 +70,7 @@ async def test_changes_of_nothing_are_refused(directory):
         assert (await directory.change(path, gone)).status in (400, 404), path
 
 
-async def test_questions_that_cannot_be_answered_are_refused(directory):
+async def test_invalid_filters_are_rejected_and_valid_queries_are_paginated(directory):
     for _ in range(3):
         await directory.add(f"mara{_}", str(_))
     for query in ("filter=userName", "filter=userName%20eq", "filter=a%20eq%20%22b%22"):

@@ -1,4 +1,4 @@
-"""What the standard demands, checked by scim2-tester."""
+"""SCIM compliance, checked by scim2-tester."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def check(url):
 
 
 @pytest.mark.release
-async def test_the_standard_is_kept(tmp_path):
+async def test_the_server_passes_the_scim_compliance_checks(tmp_path):
     async with directing(tmp_path) as directory:
         wrong = await asyncio.to_thread(check, f"{directory.hub.url}/scim/v2")
         assert not wrong, "\n".join(wrong)

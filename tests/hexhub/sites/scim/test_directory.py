@@ -1,4 +1,4 @@
-"""What the company's directory says of people is so here at once."""
+"""SCIM changes to users and groups apply immediately."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ async def works(person):
     return status == 200
 
 
-async def test_whoever_is_switched_off_is_refused_with_every_key_until_switched_on(directory):
+async def test_a_deactivated_user_is_rejected_until_reactivation(directory):
     id = await directory.add("mara", "1")
     browser, page = await directory.sign_in("mara", "1")
     assert page.location == "/setup"
@@ -78,7 +78,7 @@ async def test_removing_active_unassigns_it_but_does_not_reactivate(directory):
     assert await works(mara)
 
 
-async def test_an_account_belongs_by_the_claim_and_never_by_name_or_address(directory):
+async def test_accounts_are_matched_by_claim_and_never_by_name_or_email(directory):
     await directory.hub.user("mara", address="mara@acme.example")
     lena = await directory.hub.user("lena")
     id = await directory.add("mara", "1")
@@ -97,7 +97,7 @@ async def test_an_account_belongs_by_the_claim_and_never_by_name_or_address(dire
     assert await works(lena)
 
 
-async def test_who_signed_in_before_the_directory_came_is_known_by_the_claim(directory):
+async def test_an_existing_sso_user_is_matched_by_claim(directory):
     await directory.sign_in("mara", "1")
     id = await directory.add("somebody.else", "1")
     assert row(directory, User, "somebody.else") is None
@@ -105,7 +105,7 @@ async def test_who_signed_in_before_the_directory_came_is_known_by_the_claim(dir
     assert row(directory, User, "mara").disabled
 
 
-async def test_the_claim_may_be_another_one(tmp_path):
+async def test_the_scim_matching_claim_is_configurable(tmp_path):
     async with directing(tmp_path, hexhub_oidc_scim_claim="oid") as directory:
         await directory.add("mara", "object-1")
         _, page = await directory.sign_in("m.lee", "1", oid="object-1")
@@ -114,7 +114,7 @@ async def test_the_claim_may_be_another_one(tmp_path):
             assert [each.username for each in view.scan(Identity)] == ["mara"]
 
 
-async def test_groups_give_what_is_mapped_by_name_or_id(directory):
+async def test_groups_grant_roles_mapped_by_name_or_id(directory):
     hub = directory.hub
     boss = await hub.user("boss")
     await hub.organization("acme", boss)
@@ -140,7 +140,7 @@ async def test_groups_give_what_is_mapped_by_name_or_id(directory):
     assert roles() == [{"boss": "admin"}] * 2
 
 
-async def test_what_an_administrator_did_stays(directory):
+async def test_scim_does_not_enable_an_account_that_an_administrator_disabled(directory):
     hub, id = directory.hub, await directory.add("mara", "1")
     await hub.disable("mara")
     await directory.change(f"/Users/{id}", OFF)
@@ -151,7 +151,7 @@ async def test_what_an_administrator_did_stays(directory):
     assert row(directory, User, "mara").disabled
 
 
-async def test_the_last_administrator_goes_too_and_a_deleted_person_may_return(directory):
+async def test_scim_can_delete_and_reprovision_the_last_administrator(directory):
     hub, id = directory.hub, await directory.add("mara", "1")
     await hub.hub.store.transact(users.set_admin, OPERATOR, "mara", True, hub.hub.now())
     mara = await hub.key("mara", "api")
@@ -163,14 +163,14 @@ async def test_the_last_administrator_goes_too_and_a_deleted_person_may_return(d
     assert await works(mara)
 
 
-async def test_who_is_off_gets_no_account_by_signing_in(directory):
+async def test_an_inactive_user_cannot_create_an_account_through_sso(directory):
     await directory.add("mara", "1", active=False)
     assert row(directory, User, "mara") is None
     assert (await directory.sign_in("mara", "1"))[1].status == 403
     assert row(directory, User, "mara") is None
 
 
-async def test_names_and_numbers_are_somebodys_alone(directory):
+async def test_a_duplicate_username_or_external_id_is_409(directory):
     await directory.add("mara", "1")
     taken = {"schemas": [PATCH.replace("api:messages:2.0:PatchOp", "schemas:core:2.0:User")]}
     for wrong in ({"userName": "MARA@acme.example"}, {"userName": "x", "externalId": "1"}):
@@ -178,7 +178,7 @@ async def test_names_and_numbers_are_somebodys_alone(directory):
         assert (answer.status, answer.value["scimType"]) == (409, "uniqueness")
 
 
-async def test_only_the_token_opens_it(directory):
+async def test_scim_accepts_only_its_own_token(directory):
     directory.token = "another"
     answer = await directory.ask("GET", "/Users")
     assert (answer.status, answer.value["status"]) == (401, "401")
@@ -187,7 +187,7 @@ async def test_only_the_token_opens_it(directory):
     assert (await mara.get("/scim/v2/Users")).status == 401
 
 
-async def test_who_leaves_the_required_group_is_refused_with_every_key(tmp_path):
+async def test_leaving_the_required_group_suspends_the_users_keys(tmp_path):
     """As with Google, which tells no groups when somebody signs in."""
     async with directing(tmp_path, hexhub_oidc_required_group="staff") as directory:
         mara, lena = [await directory.add(name, name) for name in ("mara", "lena")]

@@ -22,7 +22,7 @@ async def found(directory, kind, filter, more=""):
     return answer.value
 
 
-async def test_okta_looks_makes_replaces_and_switches_off(directory):
+async def test_okta_finds_creates_replaces_and_deactivates_users(directory):
     page = "&startIndex=1&count=100"
     wanted = 'userName eq "test.user@okta.local"'
     none = await found(directory, "Users", wanted, page)
@@ -83,7 +83,7 @@ async def test_okta_pushes_groups(directory):
     assert [len(one["members"]) for one in listed["Resources"]] == [1]
 
 
-async def test_entra_makes_changes_and_disables_users(directory):
+async def test_entra_creates_updates_and_disables_users(directory):
     user = {
         "schemas": [USER, "urn:ietf:params:scim:schemas:extension:enterprise:2.0:User"],
         "externalId": "0a21f0f2-8d2a-4f8e-bf98-7363c4aed4ef",

@@ -90,7 +90,7 @@ async def test_a_mistaken_replacement_can_be_corrected(scim):
 
 
 @pytest.mark.parametrize("subject", ["1", "new"])
-async def test_the_move_ends_the_groups_of_a_user_who_has_already_linked(undecided, subject):
+async def test_the_move_removes_the_groups_of_an_already_linked_user(undecided, subject):
     await undecided.drop_new_fields()
     await undecided.link("vera", subject, groups=["staff"])
     assert (await undecided.command("sso", "move", "--new-provider")).code == 0
@@ -98,7 +98,7 @@ async def test_the_move_ends_the_groups_of_a_user_who_has_already_linked(undecid
     assert (await undecided.sign_in("vera", subject, groups=[]))[1].status == 403
 
 
-async def test_the_move_retains_a_last_administrator_who_has_already_linked(undecided):
+async def test_the_move_retains_an_already_linked_last_administrator(undecided):
     sso = undecided.hub.hub.auth.sso
     sso.settings = replace(sso.settings, required_group=None)
     await undecided.link("vera", "1", groups=[])

@@ -1,4 +1,4 @@
-"""What people see first: the hub's own name, previews of links, all docs, and where they arrive."""
+"""Branding, link previews, the docs index and landing pages."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SVG = b'<svg xmlns="http://www.w3.org/2000/svg"><script>alert(1)</script></svg>'
 PNG = b"\x89PNG\r\n\x1a\n" + b"\0" * 20
 
 
-async def test_the_operator_names_the_hub(tmp_path: Path) -> None:
+async def test_the_hub_title_and_logo_are_configurable(tmp_path: Path) -> None:
     logo = tmp_path / "logo"
     logo.write_bytes(PNG)
     settings = {"hexhub_title": "Acme & sons", "hexhub_logo": str(logo)}
@@ -34,7 +34,7 @@ async def test_the_operator_names_the_hub(tmp_path: Path) -> None:
         assert "· Acme &amp; sons</title>" in (await Browser(hub).get("/help")).text
 
 
-async def test_a_drawing_runs_no_script(tmp_path: Path) -> None:
+async def test_an_svg_logo_is_sandboxed(tmp_path: Path) -> None:
     logo = tmp_path / "logo.txt"
     logo.write_bytes(SVG)
     async with hubs.running(tmp_path, hexhub_logo=str(logo)) as hub:
@@ -55,7 +55,9 @@ async def test_a_logo_that_cannot_be_shown_is_left_out(
         assert (await Browser(hub).get("/")).status == 200
 
 
-async def test_links_in_a_chat_get_a_title_and_a_sentence(hub: TestHub, mara: Person) -> None:
+async def test_link_preview_bots_receive_a_title_and_description(
+    hub: TestHub, mara: Person
+) -> None:
     await mara.publish(package("lantern", description="Lights & <shadows>"))
     path = "/packages/lantern"
     registry = await hub.nobody.get(path, Accept="*/*")
@@ -68,7 +70,9 @@ async def test_links_in_a_chat_get_a_title_and_a_sentence(hub: TestHub, mara: Pe
         assert (await hub.nobody.get(path, Accept="*/*", User_Agent=agent)).body == registry.body
 
 
-async def test_all_docs_have_a_home(hub: TestHub, mara: Person) -> None:
+async def test_the_docs_index_lists_only_visible_documented_packages(
+    hub: TestHub, mara: Person
+) -> None:
     await hub.organization("acme", mara)
     for repository, name in ((None, "lantern"), (None, "bare"), ("acme", "ledger")):
         assert (await mara.publish(package(name), repository=repository)).status == 201
@@ -83,7 +87,7 @@ async def test_all_docs_have_a_home(hub: TestHub, mara: Person) -> None:
     assert "ledger" not in page
 
 
-async def test_a_new_colleague_arrives_at_the_set_up_page(hub: TestHub) -> None:
+async def test_a_new_user_lands_on_the_setup_page(hub: TestHub) -> None:
     await hub.user("root", password=PASSWORD, admin=True)
     root, nadia = Browser(hub), Browser(hub)
     await root.sign_in("root", PASSWORD)
@@ -106,7 +110,7 @@ async def test_the_first_administrator_arrives_at_the_checklist(hub: TestHub) ->
     assert "First-day checklist" in (await root.get("/admin")).text
 
 
-async def test_a_form_of_another_site_signs_nobody_in(hub: TestHub) -> None:
+async def test_a_cross_site_password_form_creates_no_session(hub: TestHub) -> None:
     await hub.user("root", password=PASSWORD, admin=True)
     root, stranger = Browser(hub), Browser(hub)
     await root.sign_in("root", PASSWORD)

@@ -1,4 +1,4 @@
-"""Pages about packages whose authors mean harm: names of files, deep and huge trees, slow texts."""
+"""Pages for malicious packages: file names, huge trees and content that is slow to render."""
 
 from __future__ import annotations
 
@@ -44,9 +44,7 @@ async def publish(mara: Person, version: str, files: dict[str, bytes]) -> None:
     assert answer.status == 201, answer.body
 
 
-async def test_every_name_of_a_file_leads_to_its_bytes_and_is_only_text(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_hostile_file_names_are_escaped_and_downloadable(hub: TestHub, mara: Person) -> None:
     files = {name: f"bytes of {at}\n".encode() for at, name in enumerate(NAMES)}
     await publish(mara, "1.0.0", files)
     await publish(mara, "1.1.0", {name: body + b"more\n" for name, body in files.items()})
@@ -78,7 +76,7 @@ def _is_text_alone(text: str) -> None:
     assert 'href="javascript' not in text
 
 
-async def test_every_name_of_a_docs_page_leads_to_its_bytes(hub: TestHub, mara: Person) -> None:
+async def test_docs_with_hostile_file_names_are_served(hub: TestHub, mara: Person) -> None:
     await publish(mara, "1.0.0", {"a": b"a"})
     pages = {f"{at}/{name}": name.encode() for at, name in enumerate(NAMES)} | {"index.html": b"x"}
     answer = await mara.post("/api/packages/evil/releases/1.0.0/docs", data=docs_archive(pages))
@@ -91,7 +89,7 @@ async def test_every_name_of_a_docs_page_leads_to_its_bytes(hub: TestHub, mara: 
     assert b"<script" not in found
 
 
-async def test_controls_in_a_description_break_no_feed_and_turn_no_page(
+async def test_control_characters_in_a_description_are_neutralized(
     hub: TestHub, mara: Person
 ) -> None:
     described = {"description": "\x1b[32mgreen\x1b[0m \u202eneerg"}
@@ -108,7 +106,7 @@ async def test_controls_in_a_description_break_no_feed_and_turn_no_page(
     assert meta["description"] == described["description"]
 
 
-async def test_what_turns_the_reading_direction_is_named_in_sources(
+async def test_bidirectional_overrides_are_shown_visibly_in_source(
     hub: TestHub, mara: Person
 ) -> None:
     await publish(mara, "1.0.0", {"a.ex": b"one = 1\n", "README.md": "a\u202eb\x07".encode()})
@@ -126,7 +124,7 @@ async def test_a_long_description_is_cut_in_feeds(hub: TestHub, mara: Person) ->
     assert len((await hub.nobody.get("/feeds/releases.xml")).body) < 4_000
 
 
-async def test_many_files_are_listed_in_part(
+async def test_large_file_lists_and_diffs_are_limited(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("hexhub.sites.web.packages.file_tree.SHOWN_MAX", 20)
@@ -151,9 +149,7 @@ async def test_many_files_are_listed_in_part(
     assert diff.count("?file=lib/") == 55
 
 
-async def test_folders_that_are_nested_deep_have_pages_of_their_own(
-    hub: TestHub, mara: Person
-) -> None:
+async def test_deeply_nested_folders_get_separate_pages(hub: TestHub, mara: Person) -> None:
     deep = {"/".join("d" * depth) + "/a": b"a" for depth in range(1, 45)}
     await publish(mara, "1.0.0", deep)
     top = await page(hub.nobody, "/packages/evil/1.0.0/files")
@@ -162,7 +158,7 @@ async def test_folders_that_are_nested_deep_have_pages_of_their_own(
     assert (await page(hub.nobody, below)).status == 200
 
 
-async def test_a_readme_that_is_not_drawn_yet_is_shown_as_it_is_and_follows(
+async def test_a_readme_is_plain_text_until_it_is_rendered(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await publish(mara, "1.0.0", {"README.md": b"*soon*", "a.ex": b"def a"})
@@ -179,7 +175,7 @@ async def test_a_readme_that_is_not_drawn_yet_is_shown_as_it_is_and_follows(
     assert b'class="kd"' in (await page(hub.nobody, source)).body
 
 
-async def test_slow_texts_are_shown_as_they_are(
+async def test_content_that_is_too_slow_to_render_falls_back_to_plain_text(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Markdown, highlighting and comparing that would take minutes."""

@@ -1,4 +1,4 @@
-"""The pages that people read: packages, files, differences, feeds, badges."""
+"""Read-only pages: packages, files, diffs, feeds and badges."""
 
 from __future__ import annotations
 
@@ -53,13 +53,13 @@ async def ecto(hub: TestHub, mara: Person) -> Person:
     return hub.nobody
 
 
-async def test_the_home_page_of_an_empty_hub_has_the_lines_that_fill_it(hub: TestHub) -> None:
+async def test_an_empty_home_page_shows_publishing_instructions(hub: TestHub) -> None:
     body = (await page(hub.nobody, "/")).body.decode()
     assert "Packages for your team" in body
     assert f"HEX_API_URL={hub.hub.url}/api" in body
 
 
-async def test_the_home_page_shows_who_published_what(ecto: Person) -> None:
+async def test_the_home_page_lists_recent_releases_and_their_publishers(ecto: Person) -> None:
     body = (await page(ecto, "/")).body.decode()
     assert "Recently published" in body
     assert '<a class="name" href="/packages/ecto">ecto</a>' in body
@@ -76,7 +76,9 @@ async def test_the_same_path_is_a_page_for_browsers_and_a_resource_for_clients(
     assert api.value["name"] == "ecto"
 
 
-async def test_a_package_page_tells_what_is_known(ecto: Person, mara: Person) -> None:
+async def test_a_package_page_shows_its_readme_snippet_and_dependencies(
+    ecto: Person, mara: Person
+) -> None:
     body = (await page(ecto, "/packages/ecto")).body.decode()
     assert "<em>Toolkit</em>" in body
     assert '"~&gt; 1.1"' in body or "{:ecto, &#34;~&gt; 1.1&#34;}" in body
@@ -91,7 +93,7 @@ async def test_a_package_page_tells_what_is_known(ecto: Person, mara: Person) ->
     assert 'href="/packages/ecto"' in wanted
 
 
-async def test_a_retired_release_says_so_on_its_page(ecto: Person, mara: Person) -> None:
+async def test_a_release_page_shows_its_retirement(ecto: Person, mara: Person) -> None:
     await mara.post(
         "/api/packages/ecto/releases/1.0.0/retire",
         {"reason": "security", "message": "Update <now>"},
@@ -102,7 +104,7 @@ async def test_a_retired_release_says_so_on_its_page(ecto: Person, mara: Person)
     assert "1.1.0" in body
 
 
-async def test_files_are_listed_shown_and_given(ecto: Person) -> None:
+async def test_package_files_are_listed_previewed_and_downloaded(ecto: Person) -> None:
     listed = (await page(ecto, "/packages/ecto/1.0.0/files")).body.decode()
     assert "6 files in ecto 1.0.0" in listed
     assert "odd &amp; &lt;name&gt;.txt" in listed
@@ -117,7 +119,7 @@ async def test_files_are_listed_shown_and_given(ecto: Person) -> None:
     assert "Preview not available" in binary
 
 
-async def test_nothing_raw_can_run(ecto: Person) -> None:
+async def test_raw_files_are_sandboxed(ecto: Person) -> None:
     for path, kind in {"logo.svg": "image/svg+xml", "evil.html": "text/plain"}.items():
         raw = await ecto.get(f"/packages/ecto/1.0.0/raw/{path}")
         assert raw.headers["Content-Type"].startswith(kind)
@@ -126,14 +128,14 @@ async def test_nothing_raw_can_run(ecto: Person) -> None:
         assert raw.headers["X-Content-Type-Options"] == "nosniff"
 
 
-async def test_a_picture_that_a_package_lacks_is_drawn_as_missing(ecto: Person) -> None:
+async def test_a_missing_package_image_returns_a_placeholder(ecto: Person) -> None:
     answer = await ecto.get("/packages/ecto/1.0.0/raw/assets/logo.png", Accept="image/*")
     assert (answer.status, answer.headers["Content-Type"]) == (404, "image/svg+xml")
     answer = await page(ecto, "/packages/ecto/1.0.0/raw/assets/logo.png")
     assert answer.headers["Content-Type"].startswith("text/html")
 
 
-async def test_publishes_of_one_package_stand_together(ecto: Person, mara: Person) -> None:
+async def test_recent_releases_are_grouped_by_package(ecto: Person, mara: Person) -> None:
     await mara.publish(tarball("later", "1.0.0", {"a": b"a"}))
     text = (await page(ecto, "/")).body.decode()
     rows = text.partition('<ul class="rows"')[2].partition("</ul>")[0].split("<li")[1:]
@@ -143,7 +145,7 @@ async def test_publishes_of_one_package_stand_together(ecto: Person, mara: Perso
     ]
 
 
-async def test_a_fault_of_the_hub_is_a_page_too(
+async def test_an_internal_error_page_hides_the_exception(
     ecto: Person, hub: TestHub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def broken(*_: object, **__: object) -> None:
@@ -157,7 +159,7 @@ async def test_a_fault_of_the_hub_is_a_page_too(
     assert "nobody foresaw this" in hub.faults.pop()
 
 
-async def test_a_difference_shows_changed_lines_and_new_files(ecto: Person) -> None:
+async def test_a_diff_shows_changed_lines_and_new_files(ecto: Person) -> None:
     body = (await page(ecto, "/diff/ecto/1.0.0..1.1.0")).body.decode()
     assert "2 files changed" in body
     assert "def one, do: 2" in re.sub("<[^>]*>", "", body)
@@ -185,7 +187,7 @@ async def test_no_query_breaks_the_list(ecto: Person, query: str) -> None:
     assert b"<script>" not in answer.body
 
 
-async def test_feeds_and_maps_are_well_formed(ecto: Person) -> None:
+async def test_feeds_and_sitemaps_are_well_formed_xml(ecto: Person) -> None:
     feed = ElementTree.fromstring((await ecto.get("/feeds/releases.xml")).body)
     atom = "{http://www.w3.org/2005/Atom}"
     titles = [entry.findtext(f"{atom}title") for entry in feed.findall(f"{atom}entry")]
@@ -198,7 +200,7 @@ async def test_feeds_and_maps_are_well_formed(ecto: Person) -> None:
     ElementTree.fromstring((await ecto.get("/hexsearch.xml")).body)
 
 
-async def test_badges_are_pictures(ecto: Person) -> None:
+async def test_badges_are_served_as_svg_with_an_etag(ecto: Person) -> None:
     badge = await ecto.get("/badges/ecto.svg")
     assert badge.headers["Content-Type"] == "image/svg+xml"
     assert "v1.1.0" in ElementTree.fromstring(badge.body).get("aria-label", "")
@@ -208,13 +210,13 @@ async def test_badges_are_pictures(ecto: Person) -> None:
     assert (await ecto.get("/badges/none.svg")).status == 404
 
 
-async def test_a_page_of_a_person_lists_what_they_own(ecto: Person) -> None:
+async def test_a_profile_lists_the_users_packages(ecto: Person) -> None:
     body = (await page(ecto, "/users/mara")).body.decode()
     assert 'href="/packages/ecto"' in body
     assert (await page(ecto, "/users/nobody_here")).status == 404
 
 
-async def test_set_up_and_guides_carry_this_hub_s_facts(hub: TestHub) -> None:
+async def test_setup_shows_the_fingerprint_and_guide_links_resolve(hub: TestHub) -> None:
     body = (await page(hub.nobody, "/setup")).body.decode()
     assert hub.hub.keys.fingerprint in body
     assert "HEX_CDN" in body
@@ -224,7 +226,7 @@ async def test_set_up_and_guides_carry_this_hub_s_facts(hub: TestHub) -> None:
     assert (await page(hub.nobody, "/help/nothing")).status == 404
 
 
-async def test_a_key_is_put_into_the_lines_for_who_is_signed_in(hub: TestHub) -> None:
+async def test_the_setup_page_inserts_a_generated_key_into_its_commands(hub: TestHub) -> None:
     mara = await hub.user("mara", password=PASSWORD)
     await hub.organization("acme", mara)
     browser = Browser(hub)
@@ -238,7 +240,7 @@ async def test_a_key_is_put_into_the_lines_for_who_is_signed_in(hub: TestHub) ->
     assert (await with_key.get("/api/users/me", Accept="application/json")).status == 401
 
 
-async def test_a_closed_hub_puts_the_key_into_the_public_lines_too(tmp_path: Path) -> None:
+async def test_a_closed_hub_inserts_the_key_into_public_commands_too(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, anonymous_read="false") as hub:
         mara = await hub.user("mara", password=PASSWORD)
         await mara.publish(tarball("ecto", "1.0.0", FILES))
@@ -297,7 +299,7 @@ EVERYWHERE = (
 )
 
 
-async def test_members_see_private_packages_and_nobody_else_does(acme: TestHub) -> None:
+async def test_only_members_see_private_packages(acme: TestHub) -> None:
     tomas, eve = Browser(acme), Browser(acme)
     await tomas.sign_in("tomas", PASSWORD)
     await eve.sign_in("eve", PASSWORD)
@@ -309,7 +311,7 @@ async def test_members_see_private_packages_and_nobody_else_does(acme: TestHub) 
     assert "ledger" in (await tomas.get("/search.json?q=classified")).text
 
 
-async def test_no_list_names_what_is_private(acme: TestHub) -> None:
+async def test_no_list_reveals_a_private_package(acme: TestHub) -> None:
     eve = Browser(acme)
     await eve.sign_in("eve", PASSWORD)
     for path in EVERYWHERE:
@@ -318,7 +320,7 @@ async def test_no_list_names_what_is_private(acme: TestHub) -> None:
             assert b"bookkeeping" not in answer.body, path
 
 
-async def test_where_only_members_read_pages_ask_to_sign_in(tmp_path: Path) -> None:
+async def test_a_closed_hub_redirects_pages_to_sign_in(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, anonymous_read="false") as hub:
         mara = await hub.user("mara")
         await mara.publish(tarball("ecto", "1.0.0", FILES))
@@ -347,7 +349,7 @@ async def test_pages_carry_a_strict_policy_and_load_nothing_from_elsewhere(ecto:
         assert not re.findall(r"\son[a-z]+=|style=\"", body)
 
 
-async def test_static_files_are_kept_for_ever_under_their_hash(ecto: Person) -> None:
+async def test_hashed_static_files_are_immutable(ecto: Person) -> None:
     body = (await page(ecto, "/")).body.decode()
     for address in re.findall(r'"(/assets/[^"]+)"', body):
         answer = await ecto.get(address)
@@ -356,7 +358,7 @@ async def test_static_files_are_kept_for_ever_under_their_hash(ecto: Person) -> 
     assert (await ecto.get("/assets/none.css")).status == 404
 
 
-async def test_a_theme_is_kept_without_script_and_leads_back_only_here(hub: TestHub) -> None:
+async def test_the_theme_form_persists_the_theme_and_redirects_only_locally(hub: TestHub) -> None:
     browser = Browser(hub)
     back = await browser.post("/theme", {"theme": "dark", "back": "/packages"})
     assert (back.status, back.location) == (303, "/packages")
@@ -365,7 +367,7 @@ async def test_a_theme_is_kept_without_script_and_leads_back_only_here(hub: Test
         assert (await browser.post("/theme", {"theme": "x", "back": evil})).location == "/"
 
 
-async def test_downloads_are_drawn(ecto: Person, hub: TestHub) -> None:
+async def test_a_package_page_charts_weekly_downloads(ecto: Person, hub: TestHub) -> None:
     await ecto.get("/tarballs/ecto-1.0.0.tar")
     await hub.hub.counters.flush()
     hub.clock.ahead = timedelta(days=2)

@@ -29,7 +29,7 @@ def archive(*members: tuple[tarfile.TarInfo, bytes]) -> bytes:
     return gzip.compress(buffer.getvalue())
 
 
-def test_what_goes_into_a_pack_comes_out(tmp_path: Path) -> None:
+def test_files_round_trip_through_a_pack(tmp_path: Path) -> None:
     files = {"b.png": os.urandom(900), "a.txt": b"a" * 5000, "empty": b""}
     pack = Pack.write(tmp_path / "x.pack", [File(*each) for each in files.items()])
     assert {path: pack.read(entry) for path, entry in pack.entries.items()} == files
@@ -70,7 +70,7 @@ def test_links_and_devices_are_dropped() -> None:
     assert list(archives.docs_files(made)) == [File("a", b"a")]
 
 
-def test_too_much_is_refused_before_it_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_archive_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(archives, "SIZE_MAX", 1000)
     with pytest.raises(Malformed, match="too big"):
         list(archives.docs_files(archive((tarfile.TarInfo("a"), b"a" * 2000))))
@@ -117,7 +117,7 @@ def test_links_of_a_package_lead_to_files_inside_of_it(tmp_path: Path) -> None:
     assert pack.find("out") is pack.find("round") is None
 
 
-def test_the_files_of_a_folder_are_told_in_parts(tmp_path: Path) -> None:
+def test_a_folder_listing_is_paginated(tmp_path: Path) -> None:
     paths = ["a", "lib-x/a", "lib/a", "lib/b/c", "lib/d", "lib0", "z"]
     pack = Pack.write(tmp_path / "x.pack", [File(path, b"12") for path in paths[::-1]])
     listed, count, size = pack.list_folder("lib", 1, 5)
@@ -126,7 +126,7 @@ def test_the_files_of_a_folder_are_told_in_parts(tmp_path: Path) -> None:
     assert pack.list_folder("li", 0, 9) == ([], 0, 0)
 
 
-async def test_packs_are_made_once_and_again_when_deleted(hub: TestHub, mara: Person) -> None:
+async def test_a_pack_is_cached_and_rebuilt_after_deletion(hub: TestHub, mara: Person) -> None:
     await mara.publish(tarball("ecto", "1.0.0", {"README.md": b"# Hi"}))
     await mara.post(
         "/api/packages/ecto/releases/1.0.0/docs", data=docs_archive({"index.html": b"x"})

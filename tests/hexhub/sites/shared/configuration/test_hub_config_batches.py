@@ -1,4 +1,4 @@
-"""A set-up with thousands of changes comes whole, or not at all: also when the node ends meanwhile."""
+"""A configuration with thousands of changes applies atomically, even across a crash."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def left(hub: TestHub) -> int:
         )
 
 
-async def test_it_is_planned_and_applied_like_a_small_one(hub: TestHub) -> None:
+async def test_a_large_configuration_is_planned_and_applied_idempotently(hub: TestHub) -> None:
     await apply(hub, OLD)
     wanted = COUNT + 5
     assert await apply(hub, NEW, plan=True) == wanted
@@ -91,7 +91,7 @@ async def test_it_is_planned_and_applied_like_a_small_one(hub: TestHub) -> None:
     assert await apply(hub, NEW) == 0
 
 
-async def test_nothing_happens_when_a_part_is_refused(hub: TestHub) -> None:
+async def test_one_invalid_item_aborts_a_large_apply(hub: TestHub) -> None:
     await apply(hub, OLD)
     job = {"issuer": "nowhere", "claims": {"repository": "acme/core"}}
     with pytest.raises(Invalid, match="nowhere"):
@@ -100,7 +100,7 @@ async def test_nothing_happens_when_a_part_is_refused(hub: TestHub) -> None:
 
 
 @pytest.mark.parametrize(("ends_at", "stays"), [("activate", OLD), ("run_batch", SHOWN)])
-async def test_a_node_that_ends_leaves_the_old_or_the_new(
+async def test_a_crash_leaves_the_old_or_the_new_configuration(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends_at: str, stays: object
 ) -> None:
     class Killed(BaseException):
@@ -281,7 +281,7 @@ async def test_an_invalid_apply_of_an_earlier_release_is_discarded(hub):
     assert await apply(hub, OLD) == 1
 
 
-async def test_others_are_answered_meanwhile(hub: TestHub) -> None:
+async def test_requests_are_served_during_a_large_apply(hub: TestHub) -> None:
     task = asyncio.ensure_future(apply(hub, NEW))
     answered = 0
     while not task.done():

@@ -1,4 +1,4 @@
-"""Whatever a file made before, the next one makes what it says and nothing else."""
+"""Applying a random configuration with pruning replaces any previous one."""
 
 from __future__ import annotations
 
@@ -128,7 +128,9 @@ def without_secrets(value: Any) -> Any:
 
 @pytest.mark.release
 @pytest.mark.parametrize("seed", range(3))
-async def test_a_file_after_another_makes_what_it_says(hub: TestHub, seed: int) -> None:
+async def test_apply_with_prune_converges_from_any_previous_configuration(
+    hub: TestHub, seed: int
+) -> None:
     for name in ("mara", "tomas"):
         await hub.user(name)
     choices = Choices(seed)

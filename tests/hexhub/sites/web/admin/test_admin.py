@@ -1,4 +1,4 @@
-"""Administration: for administrators alone, and what it changes."""
+"""Access to the administration pages, and their forms."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ async def root(hub: TestHub) -> Browser:
     return browser
 
 
-async def test_for_others_it_is_not_there(hub: TestHub, root: Browser) -> None:
+async def test_admin_pages_are_404_for_other_users(hub: TestHub, root: Browser) -> None:
     mara = Browser(hub)
     await mara.sign_in("mara", PASSWORD)
     token = (await mara.get("/dashboard/keys")).form("/dashboard/keys").fields["csrf"]
@@ -109,12 +109,12 @@ async def test_for_others_it_is_not_there(hub: TestHub, root: Browser) -> None:
     assert not mara_now.admin
 
 
-async def test_every_page_is_there_without_an_upstream_too(root: Browser) -> None:
+async def test_every_admin_page_loads_without_an_upstream(root: Browser) -> None:
     for path in PAGES:
         assert (await root.get(path)).status == 200, path
 
 
-async def test_numbers_move_as_events(root: Browser) -> None:
+async def test_the_overview_streams_live_statistics(root: Browser) -> None:
     overview = await root.get("/admin")
     assert 'data-live="/admin/live"' in overview.text
     stream = (await root.get("/admin/live")).text
@@ -133,7 +133,9 @@ async def test_numbers_move_as_events(root: Browser) -> None:
     assert counted == sorted(counted)
 
 
-async def test_an_account_is_made_and_its_link_sets_a_password(hub: TestHub, root: Browser) -> None:
+async def test_an_account_is_created_and_its_link_sets_a_password(
+    hub: TestHub, root: Browser
+) -> None:
     made = await root.send(
         "/admin/users", "/admin/users/new", username="tomas", email="tomas@example.org"
     )
@@ -151,7 +153,7 @@ async def test_an_account_is_made_and_its_link_sets_a_password(hub: TestHub, roo
     assert "tomas" in str(record.params)
 
 
-async def test_wrong_values_are_said_in_words(root: Browser) -> None:
+async def test_the_user_form_shows_validation_errors_and_retains_input(root: Browser) -> None:
     made = await root.send("/admin/users", "/admin/users/new", username="MARA!", email="nothing")
     assert made.status == 422
     assert 'role="alert"' in made.text
@@ -162,7 +164,9 @@ async def test_wrong_values_are_said_in_words(root: Browser) -> None:
     )
 
 
-async def test_accounts_are_switched_off_and_on(hub: TestHub, root: Browser) -> None:
+async def test_accounts_are_disabled_enabled_promoted_and_demoted(
+    hub: TestHub, root: Browser
+) -> None:
     await hub.user("ida")
 
     async def state() -> tuple[bool, bool]:
@@ -246,7 +250,9 @@ async def test_an_administrator_does_not_lock_themselves_out(root: Browser) -> N
         assert (await root.post(f"/admin/users/root/{act}", proof)).status == 422
 
 
-async def test_organizations_rules_and_names_are_made(hub: TestHub, root: Browser) -> None:
+async def test_admin_forms_create_organizations_rules_and_reserved_names(
+    hub: TestHub, root: Browser
+) -> None:
     await root.send("/admin/organizations", "/admin/organizations", name="acme", admin="mara")
     await root.send("/admin/rules", "/admin/rules/new", kind="deny", pattern="left_*")
     await root.send("/admin/names", "/admin/names/reserve", pattern="acme_*")
@@ -263,7 +269,7 @@ async def test_organizations_rules_and_names_are_made(hub: TestHub, root: Browse
         assert not list(view.scan(ReservedName))
 
 
-async def test_every_page_is_there_with_an_upstream_too(tmp_path: Path) -> None:
+async def test_every_admin_page_loads_with_an_upstream(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, upstream_enabled="true", offline="true") as hub:
         await hub.user("root", password=PASSWORD, admin=True)
         browser = Browser(hub)
@@ -274,7 +280,9 @@ async def test_every_page_is_there_with_an_upstream_too(tmp_path: Path) -> None:
         assert "offline mode" in tested.text
 
 
-async def test_members_are_taken_in_and_let_go(hub: TestHub, root: Browser) -> None:
+async def test_organization_members_are_added_updated_and_removed(
+    hub: TestHub, root: Browser
+) -> None:
     await hub.user("nils")
     await root.send("/admin/organizations", "/admin/organizations", name="forest", admin="mara")
     members = "/admin/organizations/forest/members"
@@ -352,7 +360,7 @@ async def test_the_audit_log_is_searched_and_read_page_by_page(
     assert "No matching records" in (await root.get("/admin/audit?q=nothinglikeit")).text
 
 
-async def test_a_mail_that_was_given_up_is_tried_again(hub: TestHub, root: Browser) -> None:
+async def test_a_failed_email_can_be_retried(hub: TestHub, root: Browser) -> None:
     def give_up(tx: Any, to: str) -> None:
         mail_queue.queue(tx, to, "password_reset", {}, hub.hub.now())
         (row,) = [mail for mail in tx.scan(Mail) if mail.to == to]
@@ -372,7 +380,7 @@ async def test_a_mail_that_was_given_up_is_tried_again(hub: TestHub, root: Brows
     assert (await root.post("/admin/mails/again", {"csrf": "x"})).status == 403
 
 
-async def test_after_giving_the_password_again_one_is_at_the_page_of_the_form(
+async def test_reauthentication_returns_to_the_page_of_the_form(
     hub: TestHub, root: Browser
 ) -> None:
     page = await root.get("/admin/keys")

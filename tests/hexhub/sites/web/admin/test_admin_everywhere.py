@@ -1,4 +1,4 @@
-"""What an administrator changes at one node of a cluster holds at the other, without a restart."""
+"""An administrator's changes apply on every node without a restart."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ async def two(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[B
         yield browsers
 
 
-async def test_settings_of_the_mirror_hold_on_every_node(two: tuple[Browser, Browser]) -> None:
+async def test_mirror_settings_apply_on_every_node(two: tuple[Browser, Browser]) -> None:
     here, there = two
     asked = await there.hub.nobody.get("/packages/elm")
     assert b"cannot be reached" in asked.body
@@ -92,7 +92,7 @@ async def test_settings_of_the_mirror_hold_on_every_node(two: tuple[Browser, Bro
     assert "paused on, wait 777" in (await there.get("/admin/audit")).text
 
 
-async def test_a_rule_and_a_notice_hold_on_every_node(two: tuple[Browser, Browser]) -> None:
+async def test_rules_and_notices_apply_on_every_node(two: tuple[Browser, Browser]) -> None:
     here, there = two
     await here.send("/admin/rules", "/admin/rules/new", kind="deny", pattern="left_*")
     await here.send("/admin/notice", "/admin/notice", text="Down on Sunday", level="warn")
@@ -102,7 +102,7 @@ async def test_a_rule_and_a_notice_hold_on_every_node(two: tuple[Browser, Browse
     assert "Down on Sunday" in (await there.get("/")).text
 
 
-async def test_any_node_tells_how_far_work_at_another_is(two: tuple[Browser, Browser]) -> None:
+async def test_job_status_is_visible_on_other_nodes(two: tuple[Browser, Browser]) -> None:
     here, there = two
     sent = await here.send("/admin/backups", "/admin/backups/new")
 

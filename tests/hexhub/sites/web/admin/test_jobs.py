@@ -1,4 +1,4 @@
-"""Administration that reaches further: upstream, kept packages, storage, backups, work behind it."""
+"""Administration pages for the upstream, cache, storage, backups and background jobs."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ async def _three_kept(place: Place) -> None:
     await place.hub.mirror.copies.flush()
 
 
-async def test_what_is_kept_is_listed_by_package_and_version(place: Place) -> None:
+async def test_cached_files_are_listed_by_package_and_version(place: Place) -> None:
     listed = (await place.root.get("/admin/kept")).text
     assert all(f"/admin/kept/{name}" in listed for name in ("elm", "fir", "oak"))
     found = (await place.root.get("/admin/kept?q=el")).text
@@ -111,7 +111,7 @@ async def test_what_is_kept_is_listed_by_package_and_version(place: Place) -> No
     assert (await place.root.get("/admin/kept/nothing")).status == 404
 
 
-async def test_kept_packages_are_evicted_by_background_work(place: Place) -> None:
+async def test_a_background_job_evicts_selected_packages(place: Place) -> None:
     begun = await place.press("/admin/kept", "/admin/kept/refresh")
     assert begun.status == 422  # nothing was ticked
     token = (await place.root.get("/admin/kept")).form("/admin/kept/refresh").fields["csrf"]
@@ -126,7 +126,7 @@ async def test_kept_packages_are_evicted_by_background_work(place: Place) -> Non
     assert place.audited("mirror.evict")
 
 
-async def test_all_that_match_are_refreshed_and_failures_are_told(place: Place) -> None:
+async def test_a_refresh_job_covers_all_matches_and_reports_failures(place: Place) -> None:
     refreshed = await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="elm")
     page = await place.worked(refreshed)
     assert "1 of 1 package" in page.text
@@ -145,14 +145,14 @@ async def test_all_that_match_are_refreshed_and_failures_are_told(place: Place) 
     await place.press("/admin/upstream", "/admin/upstream", "paused")
 
 
-async def test_one_version_is_evicted_at_once(place: Place) -> None:
+async def test_one_cached_version_is_evicted_immediately(place: Place) -> None:
     sent = await place.root.send("/admin/kept/fir", "/admin/kept/fir/forget", version="1.0.0")
     assert sent.status == 303
     assert "tarballs/fir-1.0.0.tar" not in place.kept()
     assert "packages/fir" in place.kept()
 
 
-async def test_a_package_that_an_own_one_shadows_is_marked(place: Place) -> None:
+async def test_a_cached_package_shadowed_by_a_hosted_one_is_marked(place: Place) -> None:
     published = await place.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
     assert published.status == 422  # the guard: the upstream has it
     warning = await place.press(
@@ -174,14 +174,14 @@ async def test_a_package_that_an_own_one_shadows_is_marked(place: Place) -> None
     assert place.audited("package.remove")
 
 
-async def test_the_upstream_is_asked_now_and_its_signature_is_looked_at(place: Place) -> None:
+async def test_the_upstream_test_verifies_signatures(place: Place) -> None:
     asked = await place.press("/admin/upstream", "/admin/upstream/test")
     assert "3 names, signature verified with SHA256:" in asked.text
     assert asked.text.count("signature verified with SHA256:") == 2
     assert "valid JSON" in asked.text
 
 
-async def test_an_upstream_with_another_key_is_not_believed(
+async def test_the_upstream_test_reports_a_wrong_signing_key(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(place.hub.mirror.verified, "trust", Trust(verification.hexpm_key()))
@@ -190,7 +190,7 @@ async def test_an_upstream_with_another_key_is_not_believed(
     assert "signature verified" not in asked.text
 
 
-async def test_settings_of_the_mirror_hold_at_once_and_are_audited(place: Place) -> None:
+async def test_mirror_settings_apply_immediately_and_are_audited(place: Place) -> None:
     wrong = await place.press("/admin/upstream", "/admin/upstream", wait="70000", quota="much")
     assert wrong.status == 422
     assert wrong.text.count('class="wrong"') == 2
@@ -205,7 +205,7 @@ async def test_settings_of_the_mirror_hold_at_once_and_are_audited(place: Place)
     assert (await place.pair.get("/tarballs/new-1.0.0.tar")).status == 200
 
 
-async def test_the_storage_is_tried_out_and_nothing_stays_of_it(
+async def test_the_storage_test_reports_its_result_and_leaves_no_object(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = place.pair.hub.traces()
@@ -230,7 +230,7 @@ async def test_stored_objects_are_counted_in_the_background(place: Place) -> Non
     assert f"{count} objects" in page.text
 
 
-async def test_a_backup_is_made_listed_verified_and_given(place: Place) -> None:
+async def test_a_backup_is_created_listed_verified_and_downloaded(place: Place) -> None:
     made = await place.worked(await place.press("/admin/backups", "/admin/backups/new"))
     (file,) = re.findall(r"hexhub-\d{8}T\d{6}Z\.tar\.gz", made.text)
     path = place.folder / "backups" / file
@@ -258,7 +258,7 @@ async def test_a_backup_is_made_listed_verified_and_given(place: Place) -> None:
     assert "cannot be read as a backup" in cut.text
 
 
-async def test_work_tells_how_far_it_is_and_can_be_stopped(place: Place) -> None:
+async def test_a_job_reports_progress_and_can_be_stopped(place: Place) -> None:
     going, never = asyncio.Event(), asyncio.Event()
 
     async def work(progress: Progress) -> str:
@@ -323,7 +323,7 @@ async def test_a_job_stops_when_its_user_loses_access(place: Place, change) -> N
     assert (stops[-1].by, stops[-1].params["about"]) == ("operator", "stoppable")
 
 
-async def test_work_of_a_node_that_fell_silent_counts_as_broken_off(place: Place) -> None:
+async def test_a_job_without_a_heartbeat_is_shown_as_interrupted(place: Place) -> None:
     long_ago = place.hub.now() - 2 * jobs.HEARTBEAT_TIMEOUT
     row = Job(id="0-gone", kind="backup.create", node="gone", started_at=long_ago, seen_at=long_ago)
     await place.hub.store.transact(jobs.begin, OPERATOR, row)
@@ -333,7 +333,7 @@ async def test_work_of_a_node_that_fell_silent_counts_as_broken_off(place: Place
     assert (await place.root.get("/admin/jobs/nothing")).status == 404
 
 
-async def test_only_the_newest_work_is_remembered(place: Place) -> None:
+async def test_job_history_is_limited(place: Place) -> None:
     now = place.hub.now()
     for number in range(jobs.HISTORY_MAX + 3):
         row = Job(
@@ -350,7 +350,7 @@ async def test_only_the_newest_work_is_remembered(place: Place) -> None:
         assert view.count(Job) == jobs.HISTORY_MAX
 
 
-async def test_work_that_fails_says_why_and_what_nobody_foresaw_is_no_crash(place: Place) -> None:
+async def test_a_failed_job_shows_its_error(place: Place) -> None:
     async def fails(progress: Progress) -> str:
         raise StorageFull("no space left")
 
@@ -364,7 +364,7 @@ async def test_work_that_fails_says_why_and_what_nobody_foresaw_is_no_crash(plac
         assert "badge bad" in page.text
 
 
-async def test_settings_of_the_mirror_are_there_after_a_restart(tmp_path: Path) -> None:
+async def test_mirror_settings_survive_a_restart(tmp_path: Path) -> None:
     settings = {"upstream_enabled": "true", "upstream_repo_url": "http://127.0.0.1:1"}
     async with hubs.running(tmp_path, **settings) as hub:
         await hub.user("root", password=PASSWORD, admin=True)

@@ -11,7 +11,7 @@ PASSWORD = "a good password"
 PAGE, ACTION = "/admin/repositories", "/admin/repositories/quota"
 
 
-async def test_an_administrator_bounds_a_repository_and_its_members_see_it(hub: TestHub) -> None:
+async def test_an_administrator_sets_a_quota_that_members_can_see(hub: TestHub) -> None:
     await hub.user("root", password=PASSWORD, admin=True)
     mara = await hub.user("mara", password=PASSWORD)
     await hub.organization("acme", mara)

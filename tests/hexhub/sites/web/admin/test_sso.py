@@ -1,4 +1,4 @@
-"""The administration page for signing in with the company's account."""
+"""The SSO administration page."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def rows(hub, record):
         return list(view.scan(record))
 
 
-async def test_it_shows_the_settings_without_the_secret(hub, acme, root):
+async def test_the_sso_page_shows_settings_without_the_client_secret(hub, acme, root):
     page = await root.get("/admin/identity")
     assert page.status == 200
     for shown in (
@@ -85,7 +85,7 @@ async def test_a_group_is_mapped_and_removed(hub, acme, root):
     assert rows(hub, GroupMapping) == []
 
 
-async def test_a_test_shows_what_came_and_what_it_gives_and_does_nothing(hub, acme, root):
+async def test_a_trial_sign_in_shows_claims_and_roles_without_changing_data(hub, acme, root):
     typed = {"group": "developers", "organization": "acme", "role": "write"}
     await root.send("/admin/identity", GROUPS, **typed)
     sessions = len(rows(hub, Session))
@@ -112,7 +112,7 @@ async def test_a_test_shows_what_came_and_what_it_gives_and_does_nothing(hub, ac
     ("missing", "said"),
     [("keep", "remain unchanged: the provider sends"), ("none", "claim is missing")],
 )
-async def test_a_test_says_that_the_groups_are_missing(tmp_path, acme, missing, said):
+async def test_a_trial_sign_in_reports_a_missing_groups_claim(tmp_path, acme, missing, said):
     del acme.person["groups"]
     settings = providers.settings(acme) | {"hexhub_oidc_missing_groups": missing}
     async with hubs.running(tmp_path, **settings) as hub:

@@ -1,4 +1,4 @@
-"""The map of the site, for a hub of any size."""
+"""Sitemap caching and splitting."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def addresses(answer: Answer) -> list[str]:
     return [str(each.text) for each in ElementTree.fromstring(answer.body).iter(place)]
 
 
-async def test_it_is_made_once_until_a_package_changes(
+async def test_the_sitemap_is_cached_until_a_package_changes(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     made = []
@@ -42,7 +42,7 @@ async def test_it_is_made_once_until_a_package_changes(
     assert len(made) == 2
 
 
-async def test_a_large_one_comes_in_parts_with_an_index(
+async def test_a_large_sitemap_is_split_and_indexed(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sitemap, "PART_MAX", 2)

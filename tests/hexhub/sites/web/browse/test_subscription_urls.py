@@ -1,4 +1,4 @@
-"""Addresses with a key: each reads the feed or the badge of one package, and nothing else."""
+"""A subscription URL grants access to only one package's feed or badge."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ async def test_a_feed_reader_follows_a_private_package(hub: TestHub, browser: Br
     assert key.encode() not in answer.body
 
 
-async def test_such_a_key_opens_nothing_else(hub: TestHub, browser: Browser) -> None:
+async def test_a_badge_or_feed_key_grants_no_other_access(hub: TestHub, browser: Browser) -> None:
     _, badge = await made(browser, "badge")
     _, feed = await made(browser, "feed")
     for key, path in (
@@ -94,9 +94,7 @@ async def test_such_a_key_opens_nothing_else(hub: TestHub, browser: Browser) -> 
         assert (await hub.nobody.get("/repos/acme/names", Authorization=key)).status != 200
 
 
-async def test_a_key_for_the_api_does_not_work_in_an_address(
-    hub: TestHub, browser: Browser
-) -> None:
+async def test_an_api_key_is_not_accepted_in_a_url(hub: TestHub, browser: Browser) -> None:
     mara = await hub.user("vera")
     await mara.publish(package("open"))
     assert (
@@ -104,7 +102,9 @@ async def test_a_key_for_the_api_does_not_work_in_an_address(
     ).status == 404
 
 
-async def test_it_is_among_the_keys_and_ends_there(hub: TestHub, browser: Browser) -> None:
+async def test_a_badge_key_is_listed_and_revoked_on_the_dashboard(
+    hub: TestHub, browser: Browser
+) -> None:
     path, key = await made(browser, "badge")
     page = await browser.get("/dashboard/keys")
     assert "badge-acme-core" in page.text
@@ -115,7 +115,7 @@ async def test_it_is_among_the_keys_and_ends_there(hub: TestHub, browser: Browse
     assert (await hub.nobody.get(f"{path}?key={key}")).status == 404
 
 
-async def test_it_ends_with_the_membership(hub: TestHub, browser: Browser) -> None:
+async def test_leaving_the_organization_revokes_a_feed_key(hub: TestHub, browser: Browser) -> None:
     path, key = await made(browser, "feed")
     await hub.hub.store.transact(
         organizations.remove_member, OPERATOR, "acme", "tomas", hub.hub.now()
@@ -126,7 +126,7 @@ async def test_it_ends_with_the_membership(hub: TestHub, browser: Browser) -> No
     assert [row.revoked(hub.hub.now()) for row in keys] == [True]
 
 
-async def test_no_log_has_the_key(
+async def test_subscription_keys_are_absent_from_logs_and_metrics(
     hub: TestHub, browser: Browser, capfd: pytest.CaptureFixture[str]
 ) -> None:
     path, key = await made(browser, "badge")
@@ -137,7 +137,7 @@ async def test_no_log_has_the_key(
     assert key not in said.out + said.err + metrics.body.decode()
 
 
-async def test_strangers_make_none(hub: TestHub, browser: Browser) -> None:
+async def test_non_members_cannot_create_a_subscription_key(hub: TestHub, browser: Browser) -> None:
     await hub.user("eve", password=PASSWORD)
     eve = Browser(hub)
     page: Page = await eve.sign_in("eve", PASSWORD)
@@ -147,7 +147,7 @@ async def test_strangers_make_none(hub: TestHub, browser: Browser) -> None:
     assert answer.status == 404
 
 
-async def test_where_only_members_read_a_key_opens_the_badge_of_a_public_package(
+async def test_a_closed_hub_serves_a_public_badge_only_with_its_key(
     tmp_path: Path,
 ) -> None:
     async with hubs.running(tmp_path, anonymous_read="false") as hub:

@@ -33,7 +33,7 @@ async def browser(hub, monkeypatch):
     return browser
 
 
-async def test_filters_and_scopes(browser):
+async def test_filters_and_scopes_select_the_same_records_on_page_and_export(browser):
     for url, expected in (
         (f"{ORG}&since=2020-01-02&until=2020-01-04", ['ä,"b"', "=1+1"]),
         ("/admin/audit?since=2020-01-04&until=2020-01-05", ["last", "foreign"]),
@@ -85,6 +85,6 @@ async def test_export_requires_access(hub, browser):
         ({"package": "core", "approvals": 0}, "acme/core", "approvals: 0"),
     ],
 )
-def test_readable_values(params, target, details):
+def test_audit_targets_and_details_are_formatted_for_display(params, target, details):
     record = AuditRecord(moment="", by="", n="", action="", params={"repository": "acme", **params})
     assert (audit_values.target(record), audit_values.details(record)) == (target, details)

@@ -148,7 +148,7 @@ async def test_trusted_only_can_be_lifted_without_a_publisher(hub, browser):
         ("github", "acme/*", "Publish", ["claims", "workflow"]),
     ],
 )
-def test_unmatchable_publisher_values(kind, source, workflow, invalid):
+def test_publisher_values_that_can_never_match_are_detected(kind, source, workflow, invalid):
     assert (
         list(ci_claims.unmatchable(kind, {ci_claims.IDENTITY[kind]: source}, workflow)) == invalid
     )

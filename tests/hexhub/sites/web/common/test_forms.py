@@ -45,7 +45,7 @@ async def test_a_form_sent_after_the_session_ended_comes_back_filled(
     assert (await browser.get("/orgs")).form("/orgs").fields["name"] == ""
 
 
-async def test_a_form_of_another_site_leaves_nothing_behind(hub: TestHub, mara: Person) -> None:
+async def test_a_cross_site_form_does_not_save_its_input(hub: TestHub, mara: Person) -> None:
     stranger = Browser(hub)
     sent = await stranger.post("/orgs", {"name": "north", "csrf": "0" * 64})
     assert sent.status == 403
@@ -53,12 +53,12 @@ async def test_a_form_of_another_site_leaves_nothing_behind(hub: TestHub, mara: 
 
 
 @pytest.mark.parametrize("kept", ["x", "eJw=", "%", "W10=", "a" * 5000])
-async def test_a_cookie_that_is_no_form_is_nothing(browser: Browser, kept: str) -> None:
+async def test_a_malformed_saved_form_cookie_is_ignored(browser: Browser, kept: str) -> None:
     browser.cookies["hexhub-typed"] = kept
     assert (await browser.get("/orgs")).status == 200
 
 
-async def test_a_form_for_a_key_that_is_sent_again_makes_the_same_key(
+async def test_resubmitting_the_key_form_returns_the_same_key(
     browser: Browser, mara: Person
 ) -> None:
     form = (await browser.get("/dashboard/keys")).form("/dashboard/keys").fields
@@ -73,7 +73,7 @@ async def test_a_form_for_a_key_that_is_sent_again_makes_the_same_key(
     assert (await browser.post("/dashboard/keys", fields)).status == 422
 
 
-async def test_the_only_administrator_of_an_organization_stays(
+async def test_the_only_organization_administrator_cannot_leave(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     members = "/orgs/acme?show=members"

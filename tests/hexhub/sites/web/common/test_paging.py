@@ -24,7 +24,7 @@ TREES = ["acorn", "birch", "cedar", "dogwood", "elm"]
         ("/dashboard/keys", TREES),
     ],
 )
-async def test_every_entry_is_on_one_of_the_pages(
+async def test_pagination_reaches_every_entry(
     hub: TestHub, monkeypatch: pytest.MonkeyPatch, address: str, names: list[str]
 ) -> None:
     monkeypatch.setattr("hexhub.sites.web.common.paging.PER_PAGE", 2)

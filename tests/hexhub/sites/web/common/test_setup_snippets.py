@@ -1,4 +1,4 @@
-"""What pages and mails give people to paste; tests/end_to_end/test_setup_snippets.py pastes it."""
+"""Snippets in pages and email. tests/end_to_end/test_setup_snippets.py runs them."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ async def test_an_open_hub_needs_no_key(hub: TestHub) -> None:
 
 
 @pytest.mark.parametrize("template", text.template_names())
-def test_every_command_in_a_mail_names_the_hub(template: str) -> None:
+def test_every_command_in_an_email_names_the_hub(template: str) -> None:
     for line in text.render_email(template, dict.fromkeys(VALUES, "acme"), URL).text.splitlines():
         assert "mix hex." not in line or line.startswith(f"HEX_API_URL={URL}/api "), line
 

@@ -1,4 +1,4 @@
-"""Webhooks on pages: a chat room is connected, tested, looked at and sent to again."""
+"""Creating, testing and redelivering webhooks in the web UI."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ async def hub_with_people(hub: TestHub) -> TestHub:
 
 
 @pytest.mark.parametrize(("who", "base"), [("mara", "/orgs/acme/hooks"), ("root", "/admin/hooks")])
-async def test_a_room_is_connected(hub_with_people: TestHub, who: str, base: str) -> None:
+async def test_the_form_creates_and_validates_a_chat_webhook(
+    hub_with_people: TestHub, who: str, base: str
+) -> None:
     hub = hub_with_people
     browser = Browser(hub)
     await browser.sign_in(who, PASSWORD)
@@ -55,7 +57,7 @@ async def test_a_room_is_connected(hub_with_people: TestHub, who: str, base: str
     assert 'name="event:docs.*" checked' not in wrong.text
 
 
-async def test_the_answer_is_shown_as_text_and_an_event_sent_again(
+async def test_a_delivery_shows_the_escaped_response_and_can_be_resent(
     hub_with_people: TestHub,
 ) -> None:
     hub, base = hub_with_people, "/admin/hooks"
@@ -85,7 +87,7 @@ async def test_the_answer_is_shown_as_text_and_an_event_sent_again(
         assert first.id == second.id
 
 
-async def test_other_members_see_nothing(hub_with_people: TestHub) -> None:
+async def test_non_administrators_cannot_open_webhook_pages(hub_with_people: TestHub) -> None:
     browser = Browser(hub_with_people)
     await browser.sign_in("tomas", PASSWORD)
     assert (await browser.get("/orgs/acme/hooks")).status == 403

@@ -1,4 +1,4 @@
-"""Invitations on pages: taken up once, by a new account or one that there is, or withdrawn."""
+"""Creating, accepting and withdrawing invitations in the web UI."""
 
 from __future__ import annotations
 
@@ -50,7 +50,9 @@ def role(hub: TestHub, who: str) -> str | None:
         return organizations.role_of(view, "acme", who)
 
 
-async def test_a_stranger_makes_an_account_and_is_a_member(hub: TestHub, mara: Person) -> None:
+async def test_an_invited_user_creates_an_account_and_becomes_a_member(
+    hub: TestHub, mara: Person
+) -> None:
     link = await link_for(hub)
     browser = Browser(hub)
     joined = await browser.submit(await browser.open(link), "/invitation", **NEW)
@@ -65,7 +67,7 @@ async def test_a_stranger_makes_an_account_and_is_a_member(hub: TestHub, mara: P
     assert pending(hub) == []
 
 
-async def test_who_has_an_account_joins_with_it(hub: TestHub, mara: Person) -> None:
+async def test_an_existing_user_accepts_an_invitation(hub: TestHub, mara: Person) -> None:
     link = await link_for(hub)
     browser = Browser(hub)
     await browser.sign_in("tomas", PASSWORD)
@@ -73,7 +75,7 @@ async def test_who_has_an_account_joins_with_it(hub: TestHub, mara: Person) -> N
     assert role(hub, "tomas") == "write"
 
 
-async def test_a_member_who_opens_the_link_leaves_it_to_whom_it_is_for(
+async def test_an_existing_member_does_not_consume_an_invitation(
     hub: TestHub, mara: Person
 ) -> None:
     link = await link_for(hub)
@@ -94,7 +96,9 @@ async def test_a_member_gets_the_higher_role_of_an_invitation(hub: TestHub, mara
         assert role(hub, "tomas") == invited
 
 
-async def test_an_invitation_ends(hub: TestHub, mara: Person) -> None:
+async def test_a_replaced_withdrawn_or_expired_invitation_is_404(
+    hub: TestHub, mara: Person
+) -> None:
     first = await link_for(hub)
     second = await link_for(hub, role="read")
     assert (await Browser(hub).get(first)).status == 404
@@ -108,14 +112,14 @@ async def test_an_invitation_ends(hub: TestHub, mara: Person) -> None:
     assert (await Browser(hub).get(third)).status == 404
 
 
-async def test_a_taken_name_leaves_the_invitation_as_it_was(hub: TestHub, mara: Person) -> None:
+async def test_a_taken_username_does_not_consume_the_invitation(hub: TestHub, mara: Person) -> None:
     browser = Browser(hub)
     page = await browser.open(await link_for(hub))
     again = await browser.submit(page, "/invitation", **NEW | {"username": "mara"})
     assert (again.status, role(hub, "nia"), len(pending(hub))) == (422, None, 1)
 
 
-async def test_a_mailed_link_proves_the_address(hub: TestHub, mara: Person) -> None:
+async def test_an_emailed_invitation_verifies_the_email_address(hub: TestHub, mara: Person) -> None:
     browser = Browser(hub)
     page = await browser.open(await link_for(hub, link="https://hub.example/invitation"))
     await browser.submit(page, "/invitation", **NEW)

@@ -1,4 +1,4 @@
-"""The pages of an organization: its policies, what happened in it, and where its forms lead."""
+"""An organization's policy forms and audit log, and reauthentication from forms."""
 
 from __future__ import annotations
 
@@ -51,7 +51,9 @@ def policies(hub: TestHub) -> list[Policy]:
         return list(view.scan(Policy, "acme"))
 
 
-async def test_a_policy_is_made_signed_changed_and_deleted(hub: TestHub, browser: Browser) -> None:
+async def test_a_policy_is_created_signed_changed_and_deleted(
+    hub: TestHub, browser: Browser
+) -> None:
     answer = await browser.send(TAB, PUT, visibility="private", **STRICT)
     assert (answer.status, answer.location) == (303, TAB)
     (policy,) = policies(hub)
@@ -95,7 +97,7 @@ async def test_a_policy_is_made_signed_changed_and_deleted(hub: TestHub, browser
     assert policies(hub) == []
 
 
-async def test_what_is_wrong_is_said_and_what_was_typed_stays(
+async def test_the_policy_form_shows_errors_and_retains_input(
     hub: TestHub, browser: Browser
 ) -> None:
     for wrong, said in (
@@ -130,7 +132,7 @@ def log(page: Page) -> str:
     return page.text.rpartition('class="tabs"')[2].partition("<aside")[0]
 
 
-async def test_what_happened_is_read_a_page_at_a_time(
+async def test_the_organization_audit_log_is_paginated(
     hub: TestHub, mara: Person, browser: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(audit, "PER_PAGE", 2)
@@ -152,7 +154,7 @@ async def test_what_happened_is_read_a_page_at_a_time(
             assert (await browser.get(f"{tab}&page={nonsense}")).status == 200
 
 
-async def test_after_the_password_was_asked_for_again_there_is_a_page(
+async def test_reauthentication_from_any_form_returns_to_an_existing_page(
     hub: TestHub, mara: Person, browser: Browser
 ) -> None:
     """Most addresses of forms are no pages: one goes on to the page of the form."""

@@ -1,4 +1,4 @@
-"""The tab Keys of an organization: who made each, and which administer it."""
+"""An organization's Keys tab: key creators and the admin permission."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ async def browser(hub: TestHub) -> Browser:
     return browser
 
 
-async def test_an_administrator_lets_a_key_administer_by_a_form(
+async def test_a_form_grants_and_withdraws_a_keys_admin_permission(
     hub: TestHub, browser: Browser
 ) -> None:
     made = await browser.send(TAB, "/orgs/acme/keys", key="ci", may="write")
@@ -41,9 +41,7 @@ async def test_an_administrator_lets_a_key_administer_by_a_form(
         assert (await key.post(role, {"role": "read"})).status == status
 
 
-async def test_the_keys_of_somebody_who_is_removed_are_shown(
-    hub: TestHub, browser: Browser
-) -> None:
+async def test_keys_created_by_a_removed_member_are_flagged(hub: TestHub, browser: Browser) -> None:
     tomas = await hub.key("tomas", "api")
     fetching = [{"domain": "repository", "resource": "acme"}]
     made = await tomas.post("/api/orgs/acme/keys", {"name": "build", "permissions": fetching})

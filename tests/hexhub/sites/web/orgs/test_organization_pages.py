@@ -1,4 +1,4 @@
-"""The pages of an organization: who comes and goes, its keys, its log."""
+"""An organization's pages for members, keys and the audit log."""
 
 from __future__ import annotations
 
@@ -28,9 +28,7 @@ async def acme(hub: TestHub) -> Browser:
     return browser
 
 
-async def test_an_organization_takes_people_in_and_lets_them_go(
-    hub: TestHub, acme: Browser
-) -> None:
+async def test_only_administrators_add_and_remove_members(hub: TestHub, acme: Browser) -> None:
     tomas = Browser(hub)
     await tomas.sign_in("tomas", PASSWORD)
     assert (await tomas.get("/orgs/acme")).status == 404
@@ -48,9 +46,7 @@ async def test_an_organization_takes_people_in_and_lets_them_go(
     assert (await tomas.get("/orgs/acme")).status == 404
 
 
-async def test_a_tab_that_is_not_for_everybody_leads_to_the_packages(
-    hub: TestHub, acme: Browser
-) -> None:
+async def test_a_restricted_tab_falls_back_to_the_package_list(hub: TestHub, acme: Browser) -> None:
     await acme.send("/orgs/acme?show=members", "/orgs/acme/members", who="tomas", role="write")
     tomas = Browser(hub)
     await tomas.sign_in("tomas", PASSWORD)
@@ -58,7 +54,7 @@ async def test_a_tab_that_is_not_for_everybody_leads_to_the_packages(
     assert ("ledger" in page.text, "No packages yet" in page.text) == (True, False)
 
 
-async def test_administrators_see_who_is_expected(hub: TestHub, acme: Browser) -> None:
+async def test_only_administrators_see_pending_members(hub: TestHub, acme: Browser) -> None:
     members = "/orgs/acme?show=members"
     assert "Pending members" not in (await acme.get(members)).text
     await hub.hub.store.transact(
@@ -76,7 +72,7 @@ async def test_administrators_see_who_is_expected(hub: TestHub, acme: Browser) -
     assert "ida@example.com" not in (await tomas.get(members)).text
 
 
-async def test_a_member_leaves_without_asking_anybody(hub: TestHub, acme: Browser) -> None:
+async def test_a_member_can_leave_the_organization(hub: TestHub, acme: Browser) -> None:
     members = "/orgs/acme?show=members"
     await acme.send(members, "/orgs/acme/members", who="tomas", role="read")
     tomas = Browser(hub)
@@ -88,7 +84,7 @@ async def test_a_member_leaves_without_asking_anybody(hub: TestHub, acme: Browse
     assert (await tomas.get("/orgs/acme")).status == 404
 
 
-async def test_the_last_administrator_stays(acme: Browser) -> None:
+async def test_the_last_administrator_cannot_be_demoted(acme: Browser) -> None:
     page = await acme.get("/orgs/acme?show=members")
     assert "/orgs/acme/members/mara" not in [form.action for form in page.forms()]
     fields = page.form("/logout").fields | {"role": "read"}
@@ -106,7 +102,7 @@ async def test_a_key_of_an_organization_reads_its_packages(hub: TestHub, acme: B
     assert (await machine.get("/repos/acme/names")).status == 404
 
 
-async def test_who_owns_a_package_sees_its_log_and_others_do_not(
+async def test_only_owners_see_the_details_of_a_package_audit_log(
     hub: TestHub, acme: Browser
 ) -> None:
     log = await acme.get("/packages/acme/ledger?show=audit")
@@ -117,7 +113,7 @@ async def test_who_owns_a_package_sees_its_log_and_others_do_not(
     assert "with key" not in (await Browser(hub).get("/packages/open?show=audit")).text
 
 
-async def test_somebody_makes_an_organization_and_administers_it(
+async def test_the_creator_of_an_organization_is_its_administrator(
     hub: TestHub, acme: Browser
 ) -> None:
     tomas = Browser(hub)
@@ -131,7 +127,7 @@ async def test_somebody_makes_an_organization_and_administers_it(
     assert (await acme.get("/orgs/forest")).status == 404
 
 
-async def test_only_some_organizations_stand_on_the_set_up_page(
+async def test_the_setup_page_lists_a_limited_number_of_organizations(
     hub: TestHub, acme: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(setup, "CHOICES_MAX", 1)

@@ -1,4 +1,4 @@
-"""Projects on pages: findings, who uses a package, and downloads."""
+"""Project pages: findings, dependency search and downloads."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def browser(hub: TestHub) -> Browser:
     return browser
 
 
-async def test_a_project_shows_what_to_do(browser: Browser) -> None:
+async def test_a_project_page_shows_findings_and_suggested_updates(browser: Browser) -> None:
     for path in ("/projects", BASE):
         listed = (await browser.get(path)).text
         assert f'href="{BASE}/shop"' in listed
@@ -50,7 +50,7 @@ async def test_a_project_shows_what_to_do(browser: Browser) -> None:
     assert '"CycloneDX"' in (await browser.get(f"{BASE}/shop/sbom")).text
 
 
-async def test_who_has_old_versions_is_one_search(browser: Browser) -> None:
+async def test_projects_are_searchable_by_package_and_version(browser: Browser) -> None:
     found = (await browser.get("/projects?package=acorn&versions=%3C+1.1")).text
     assert "2 branches with acorn &lt; 1.1" in found
     assert "No matching dependencies" in (await browser.get("/projects?package=birch")).text
@@ -58,7 +58,9 @@ async def test_who_has_old_versions_is_one_search(browser: Browser) -> None:
     assert "such as &lt; 2.1 or ~&gt; 1.4" in wrong
 
 
-async def test_a_project_goes_and_strangers_never_saw_it(hub: TestHub, browser: Browser) -> None:
+async def test_a_project_is_hidden_from_non_members_and_can_be_removed(
+    hub: TestHub, browser: Browser
+) -> None:
     sam = Browser(hub)
     await sam.sign_in("sam", PASSWORD)
     for path in (BASE, f"{BASE}/shop", f"{BASE}/shop/sbom", f"{BASE}/shop/lock"):

@@ -57,7 +57,7 @@ async def test_a_package_that_exists_has_its_publishers_on_its_own_page(acme: Br
         ({"workflow": "x" * 2000}, "workflow"),
     ],
 )
-async def test_an_error_stands_at_its_field(
+async def test_a_publisher_form_error_appears_at_its_field(
     acme: Browser, wrong: dict[str, str], field: str
 ) -> None:
     answer = await acme.send(PAGE, PAGE, **({"package": "core"} | JOB | wrong))
@@ -74,7 +74,7 @@ async def test_only_administrators_see_and_change_it(hub: TestHub, acme: Browser
     assert (await tomas.post(PAGE, {"csrf": token, "package": "core", **JOB})).status == 403
 
 
-async def test_the_first_publish_makes_the_package_and_the_log_names_its_sources(
+async def test_the_first_publish_creates_the_package_and_logs_its_provenance(
     hub: TestHub, acme: Browser
 ) -> None:
     async with issuing() as issuer:

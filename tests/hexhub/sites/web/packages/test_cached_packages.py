@@ -6,7 +6,7 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
 
 
-async def test_home_and_lists_show_what_the_upstream_has(pair: Pair) -> None:
+async def test_the_home_page_and_lists_show_cached_upstream_packages(pair: Pair) -> None:
     for name in ("pine", "pinecone", "oak"):
         await pair.publish(name, "1.0.0")
     assert (await pair.hub.nobody.get("/tarballs/pine-1.0.0.tar")).status == 200

@@ -1,4 +1,4 @@
-"""Releases that differ in what is easily overlooked."""
+"""Diffs of encodings, line endings, file modes and symbolic links."""
 
 from __future__ import annotations
 
@@ -31,7 +31,9 @@ async def test_a_latin_1_source_is_shown_and_compared(hub: TestHub, mara: Person
     assert raw.headers["Content-Type"] == "text/plain; charset=windows-1252"
 
 
-async def test_what_lines_do_not_show_is_said(hub: TestHub, mara: Person) -> None:
+async def test_a_diff_reports_mode_encoding_and_line_ending_changes(
+    hub: TestHub, mara: Person
+) -> None:
     before = {"run.sh": SCRIPT, "ends.ex": b"a\r\nb\r\n", "code.ex": "é\n".encode(), "last": b"a\n"}
     after = {"run.sh": SCRIPT, "ends.ex": b"a\nb\n", "code.ex": b"\xe9\n", "last": b"a"}
     await mara.publish(tarball("oak", "1.0.0", before, links={"link": "run.sh"}))
@@ -50,7 +52,7 @@ async def test_what_lines_do_not_show_is_said(hub: TestHub, mara: Person) -> Non
         assert said in diff
 
 
-async def test_a_file_that_becomes_a_link_is_told(hub: TestHub, mara: Person) -> None:
+async def test_a_diff_reports_a_change_to_or_from_a_symlink(hub: TestHub, mara: Person) -> None:
     await mara.publish(tarball("oak", "1.0.0", {"a": b"a", "b": b"a"}))
     await mara.publish(tarball("oak", "1.1.0", {"a": b"a"}, links={"b": "a"}))
     await mara.publish(tarball("oak", "1.2.0", {"a": b"a", "b": b"a"}))
@@ -58,7 +60,7 @@ async def test_a_file_that_becomes_a_link_is_told(hub: TestHub, mara: Person) ->
     assert "No longer a symbolic link." in await text(hub, "/diff/oak/1.1.0..1.2.0")
 
 
-async def test_permissions_of_another_machine_are_no_change_of_every_file(
+async def test_non_executable_permission_changes_are_only_summarized(
     hub: TestHub, mara: Person
 ) -> None:
     await mara.publish(tarball("oak", "1.0.0", {"a": b"a", "b": b"b"}))
@@ -68,7 +70,7 @@ async def test_permissions_of_another_machine_are_no_change_of_every_file(
     assert "Permissions differ for 1 file, such as a." in diff
 
 
-async def test_a_readme_may_be_a_link_or_no_markdown(hub: TestHub, mara: Person) -> None:
+async def test_symlinked_and_plain_text_readmes_are_shown(hub: TestHub, mara: Person) -> None:
     files = {"docs/intro.md": b"# Hello\n\n[more](more.md)"}
     await mara.publish(tarball("oak", "1.0.0", files, links={"README.md": "docs/intro.md"}))
     page = await hub.nobody.get("/packages/oak", Accept="text/html")

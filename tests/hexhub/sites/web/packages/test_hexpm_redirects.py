@@ -1,4 +1,4 @@
-"""Addresses that people and clients know from hex.pm lead to what they mean here."""
+"""hex.pm URL paths redirect to the equivalent hub pages."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def acorn(hub: TestHub, mara: Person) -> Person:
         ("/diffs?diffs[]=acorn:1.0.0:1.1.0", "/diff/acorn/1.0.0..1.1.0"),
     ],
 )
-async def test_an_address_of_hexpm_leads_here(hub: TestHub, known: str, here: str) -> None:
+async def test_hexpm_style_urls_redirect_to_hub_pages(hub: TestHub, known: str, here: str) -> None:
     answer = await hub.nobody.get(known, Accept="text/html")
     assert (answer.status, answer.headers["Location"]) == (302, here)
     assert (await hub.nobody.get(here, Accept="text/html")).status == 200
@@ -46,13 +46,13 @@ async def test_subpages_redirect_without_revealing_a_private_package(hub: TestHu
     assert (await hub.nobody.get("/packages/forest/cone/other", Accept="text/html")).status == 404
 
 
-async def test_the_dashboard_of_a_phoenix_application_is_the_administrators(hub: TestHub) -> None:
+async def test_the_phoenix_dashboard_url_redirects_to_admin(hub: TestHub) -> None:
     for path in ("/dev/dashboard", "/dev/dashboard/home"):
         answer = await hub.nobody.get(path, Accept="text/html")
         assert (answer.status, answer.headers["Location"]) == (302, "/admin")
 
 
-async def test_a_package_of_an_organization_comes_before_a_page_of_its_name(
+async def test_a_private_package_does_not_shadow_a_public_subpage_for_anonymous_users(
     hub: TestHub, mara: Person
 ) -> None:
     await hub.organization("acorn", mara)
@@ -73,7 +73,7 @@ async def short(who: Person, *diffs: str) -> str:
     return str(answer.headers["Location"])
 
 
-async def test_updates_of_our_packages_are_compared_here(hub: TestHub, acorn: Person) -> None:
+async def test_diff_links_for_hosted_packages_stay_on_the_hub(hub: TestHub, acorn: Person) -> None:
     link = await short(acorn, "jason:1.0.0:1.1.0", "acorn:1.0.0:1.1.0", "<b>:1.0.0:x")
 
     page = await hub.nobody.get(link, Accept="text/html")
@@ -84,7 +84,7 @@ async def test_updates_of_our_packages_are_compared_here(hub: TestHub, acorn: Pe
     assert b"<b>" not in page.body
 
 
-async def test_updates_of_other_packages_stay_at_hexpm(acorn: Person) -> None:
+async def test_diff_links_for_other_packages_point_to_hexpm(acorn: Person) -> None:
     for name in ("jason", "forest/cone"):
         link = await short(acorn, f"{name}:1.0.0:1.1.0")
         assert link.startswith("https://hex.pm/diffs?"), "a private name is nobody's business"
@@ -92,5 +92,5 @@ async def test_updates_of_other_packages_stay_at_hexpm(acorn: Person) -> None:
 
 @pytest.mark.usefixtures("acorn")
 @pytest.mark.parametrize("query", ["", "?diffs[]=acorn", "?diffs[]=a/b/c:1:2"])
-async def test_nothing_to_compare_is_no_page(hub: TestHub, query: str) -> None:
+async def test_the_diffs_page_is_404_without_a_valid_comparison(hub: TestHub, query: str) -> None:
     assert (await hub.nobody.get("/diffs" + query, Accept="text/html")).status == 404

@@ -1,4 +1,4 @@
-"""What an owner does with a package in the browser, and nobody else."""
+"""The package management page, which only owners can use."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def release(hub: TestHub) -> Release:
     return found
 
 
-async def test_a_release_is_retired_and_taken_back(hub: TestHub, owner: Browser) -> None:
+async def test_a_release_is_retired_and_unretired(hub: TestHub, owner: Browser) -> None:
     form = {"version": "1.0.0", "reason": "security", "message": "Update to 1.1.0"}
     assert (await owner.send(PAGE, f"{BASE}/retire", **form)).status == 303
     assert release(hub).retirement is not None
@@ -41,7 +41,7 @@ async def test_a_release_is_retired_and_taken_back(hub: TestHub, owner: Browser)
     assert release(hub).retirement is None
 
 
-async def test_what_is_wrong_is_said_on_the_page(owner: Browser) -> None:
+async def test_the_manage_page_shows_validation_errors(owner: Browser) -> None:
     form = {"version": "1.0.0", "reason": "none", "message": "x"}
     answer = await owner.send(PAGE, f"{BASE}/retire", **form)
     assert answer.status == 422
@@ -52,7 +52,7 @@ async def test_what_is_wrong_is_said_on_the_page(owner: Browser) -> None:
     assert "A package needs an owner." in last.text
 
 
-async def test_an_error_of_a_publisher_stands_at_its_field(owner: Browser) -> None:
+async def test_a_publisher_form_error_appears_at_its_field(owner: Browser) -> None:
     form = {"issuer": "github", "workflow": "x" * 2000, "sources": "mara/pine"}
     answer = await owner.send(PAGE, f"{BASE}/publisher", **form)
     assert answer.status == 422
@@ -63,7 +63,7 @@ async def test_an_error_of_a_publisher_stands_at_its_field(owner: Browser) -> No
     assert 'id="issuer-wrong" role="alert"' in unknown.text
 
 
-async def test_owners_come_and_go(hub: TestHub, owner: Browser) -> None:
+async def test_owners_are_added_and_removed(hub: TestHub, owner: Browser) -> None:
     def names() -> set[str]:
         with hub.hub.store.view() as view:
             return {row.username for row in view.scan(Owner, "hexpm", "pine")}
@@ -74,7 +74,9 @@ async def test_owners_come_and_go(hub: TestHub, owner: Browser) -> None:
     assert names() == {"mara"}
 
 
-async def test_others_neither_see_nor_do_it(hub: TestHub, owner: Browser) -> None:
+async def test_non_owners_cannot_view_or_submit_management_forms(
+    hub: TestHub, owner: Browser
+) -> None:
     tomas = Browser(hub)
     await tomas.sign_in("tomas", PASSWORD)
     assert (await tomas.get(PAGE)).status == 404
@@ -86,7 +88,7 @@ async def test_others_neither_see_nor_do_it(hub: TestHub, owner: Browser) -> Non
     assert release(hub).retirement is None
 
 
-async def test_a_ci_job_is_let_in_and_out_again(hub: TestHub, owner: Browser) -> None:
+async def test_a_trusted_publisher_is_added_and_removed(hub: TestHub, owner: Browser) -> None:
     form = {"issuer": "github", "sources": "mara/pine", "workflow": "publish.yml"}
     assert (await owner.send(PAGE, f"{BASE}/publisher", **form)).status == 303
     assert "mara/pine" in (await owner.get(PAGE)).text

@@ -1,4 +1,4 @@
-"""The tabs of a package's page: what each tells, and to whom."""
+"""The content and visibility of each package tab."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ async def reader(hub: TestHub, name: str) -> Browser:
     return browser
 
 
-async def test_no_tab_names_what_only_members_may_see(acorn: TestHub) -> None:
+async def test_no_tab_reveals_private_packages_to_non_members(acorn: TestHub) -> None:
     tomas, eve, nobody = await reader(acorn, "tomas"), await reader(acorn, "eve"), Browser(acorn)
     for tab in TABS:
         for path in (f"/packages/acme/vault?show={tab}", f"/packages/acme/vault/1.0.0?show={tab}"):
@@ -81,7 +81,7 @@ async def test_no_tab_names_what_only_members_may_see(acorn: TestHub) -> None:
     assert re.search(r'Dependents <span class="count">2<', member.text)
 
 
-async def test_dependants_say_what_they_are_and_ask_for(acorn: TestHub) -> None:
+async def test_dependents_show_their_description_and_requirement(acorn: TestHub) -> None:
     page = words((await Browser(acorn).get("/packages/acorn?show=dependants")).text)
     assert "oak ~&gt; 1.0 A tree" in page
 
@@ -93,7 +93,7 @@ async def test_another_version_keeps_the_open_tab(acorn: TestHub) -> None:
         assert f'href="/packages/acorn/1.0.0{beyond}"' in page
 
 
-async def test_the_changelog_has_a_tab_and_its_new_part_stands_above_differences(
+async def test_the_changelog_tab_shows_the_changelog_or_an_empty_state(
     acorn: TestHub,
 ) -> None:
     browser = Browser(acorn)
@@ -114,7 +114,9 @@ async def test_versions_have_downloads_and_checksums(acorn: TestHub) -> None:
     assert len(re.findall(r'<code class="hash">[0-9a-f]{64}<', page)) == 2
 
 
-async def test_activity_is_told_in_sentences(acorn: TestHub, mara: Person) -> None:
+async def test_the_activity_tab_summarizes_events_and_hides_private_details(
+    acorn: TestHub, mara: Person
+) -> None:
     retired = {"reason": "security", "message": "Update <now>"}
     await mara.post("/api/packages/acorn/releases/1.0.0/retire", retired)
     await mara.put("/api/packages/acorn/owners/tomas")
@@ -129,7 +131,7 @@ async def test_activity_is_told_in_sentences(acorn: TestHub, mara: Person) -> No
         assert hidden not in others
 
 
-async def test_what_happened_in_private_stays_there(acorn: TestHub) -> None:
+async def test_private_activity_stays_hidden_after_a_move_to_public(acorn: TestHub) -> None:
     await acorn.hub.store.transact(
         package_moves.move, OPERATOR, "acme", "vault", "hexpm", acorn.hub.now()
     )
@@ -152,7 +154,7 @@ async def test_every_advisory_names_affected_and_fixed_versions(acorn: TestHub) 
     assert "includes 1.0.0" in old
 
 
-async def test_files_are_found_by_words(acorn: TestHub) -> None:
+async def test_files_are_searchable_by_path(acorn: TestHub) -> None:
     browser = Browser(acorn)
     found = (await browser.get("/packages/acorn/1.0.0/files?find=TREE+lib")).text
     assert "1 file matching" in found
@@ -161,7 +163,7 @@ async def test_files_are_found_by_words(acorn: TestHub) -> None:
     assert "0 files matching “&lt;b&gt;”" in none.text
 
 
-async def test_one_file_of_a_difference_has_a_page(acorn: TestHub, mara: Person) -> None:
+async def test_a_diff_can_show_a_single_file(acorn: TestHub, mara: Person) -> None:
     await mara.publish(tarball("acorn", "1.3.0", {"lib/acorn.ex": b"def a\n", "b.map": b"{}"}))
     browser = Browser(acorn)
     whole = (await browser.get("/diff/acorn/1.2.0..1.3.0")).text

@@ -1,4 +1,4 @@
-"""Pictures in READMEs: from the package, and from other hosts through the hub."""
+"""README images from the package, and from other hosts through the image proxy."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Packages of the upstream on pages of ours."""
+"""Pages for upstream packages."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ async def pine(pair: Pair) -> Pair:
     return pair
 
 
-async def test_an_upstream_package_has_a_page_with_it_there_or_not(pine: Pair) -> None:
+async def test_an_upstream_package_page_is_served_during_an_outage(pine: Pair) -> None:
     browser = Browser(pine.hub)
     page = await browser.get("/packages/pine")
     assert page.status == 200
@@ -39,7 +39,7 @@ async def test_an_upstream_package_has_a_page_with_it_there_or_not(pine: Pair) -
     assert "1.1.0" in (await browser.get("/packages/pine")).text
 
 
-async def test_a_dependency_leads_to_its_page_here(
+async def test_an_upstream_dependency_links_to_its_page_on_the_hub(
     tmp_path: Path, upstream_keys: tuple[Path, Path]
 ) -> None:
     async with mirroring(tmp_path, upstream_keys, dependency_check="upstream") as pair:
@@ -52,7 +52,7 @@ async def test_a_dependency_leads_to_its_page_here(
         assert 'href="/packages/pine"' in page.text
 
 
-async def test_a_passer_by_sees_what_is_kept_and_makes_nothing_be_fetched(pine: Pair) -> None:
+async def test_anonymous_visitors_can_browse_only_cached_upstream_files(pine: Pair) -> None:
     passer_by, reader = Browser(pine.hub), Browser(pine.hub)
     await pine.hub.user("reader", password=PASSWORD)
     await reader.sign_in("reader", PASSWORD)
@@ -65,13 +65,13 @@ async def test_a_passer_by_sees_what_is_kept_and_makes_nothing_be_fetched(pine: 
     assert (await passer_by.get("/diff/pine/1.0.0..1.1.0")).status == 200
 
 
-async def test_a_name_that_nobody_has_is_no_page(pine: Pair) -> None:
+async def test_an_unknown_upstream_package_version_or_tab_is_404(pine: Pair) -> None:
     browser = Browser(pine.hub)
     for path in ("/packages/nothing", "/packages/pine/9.9.9", "/packages/pine?show=audit"):
         assert (await browser.get(path)).status == 404, path
 
 
-async def test_what_the_upstream_signed_about_its_package_has_the_tab(pair: Pair) -> None:
+async def test_the_advisories_tab_shows_upstream_advisories(pair: Pair) -> None:
     for version in ("1.0.0", "1.1.0", "1.2.0"):
         await pair.publish("acorn", version)
     entry, upstream = osv.read(advisory(summary="Tags <leak>")), pair.upstream.hub

@@ -1,4 +1,4 @@
-"""Signing in and out: limits, forms of others, and where it leads."""
+"""Password sign-in: sessions, lockouts, CSRF, two-factor codes and redirects."""
 
 from __future__ import annotations
 
@@ -30,19 +30,17 @@ async def mara(hub: TestHub) -> Person:
     return await hub.user("mara", password=PASSWORD)
 
 
-async def test_a_password_opens_the_account(browser: Browser, mara: Person) -> None:
+async def test_a_correct_password_signs_in(browser: Browser, mara: Person) -> None:
     page = await browser.sign_in("mara", PASSWORD)
     assert (page.status, page.location) == (303, "/dashboard")
     assert "mara" in (await browser.get("/dashboard")).text
 
 
-async def test_a_verified_address_does_as_well_as_the_name(browser: Browser, mara: Person) -> None:
+async def test_a_verified_email_can_replace_the_username(browser: Browser, mara: Person) -> None:
     assert (await browser.sign_in("Mara@Example.org", PASSWORD)).status == 303
 
 
-async def test_the_cookie_is_out_of_reach_for_scripts_and_other_sites(
-    browser: Browser, mara: Person
-) -> None:
+async def test_the_session_cookie_is_httponly_and_samesite(browser: Browser, mara: Person) -> None:
     await browser.sign_in("mara", PASSWORD)
     (cookie,) = browser.set_cookies
     assert cookie.startswith("hexhub=")
@@ -52,7 +50,7 @@ async def test_the_cookie_is_out_of_reach_for_scripts_and_other_sites(
     assert "Secure" not in cookie
 
 
-async def test_behind_tls_the_cookie_is_bound_to_it(tmp_path: Path) -> None:
+async def test_the_session_cookie_is_secure_and_host_prefixed_with_https(tmp_path: Path) -> None:
     async with hubs.running(tmp_path, hexhub_url="https://hub.example") as hub:
         await hub.user("mara", password=PASSWORD)
         browser = Browser(hub)
@@ -62,7 +60,9 @@ async def test_behind_tls_the_cookie_is_bound_to_it(tmp_path: Path) -> None:
         assert "Secure" in cookie
 
 
-async def test_the_tables_hold_no_cookie(hub: TestHub, browser: Browser, mara: Person) -> None:
+async def test_a_stored_session_row_cannot_be_used_as_a_cookie(
+    hub: TestHub, browser: Browser, mara: Person
+) -> None:
     await browser.sign_in("mara", PASSWORD)
     with hub.hub.store.view() as view:
         (session,) = view.scan(Session)
@@ -72,7 +72,7 @@ async def test_the_tables_hold_no_cookie(hub: TestHub, browser: Browser, mara: P
     assert (await stolen.get("/dashboard")).status == 303
 
 
-async def test_signing_in_gives_a_new_cookie_and_ends_the_one_brought(
+async def test_signing_in_replaces_the_previous_session(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     await browser.sign_in("mara", PASSWORD)
@@ -89,7 +89,7 @@ async def test_signing_in_gives_a_new_cookie_and_ends_the_one_brought(
 
 
 @pytest.mark.parametrize("name", ["mara", "nobody", "a\0b", "x" * 3000, "é@é"])
-async def test_a_wrong_password_says_the_same_for_every_name(
+async def test_a_wrong_password_has_the_same_error_for_every_username(
     browser: Browser, mara: Person, name: str
 ) -> None:
     page = await browser.sign_in(name, "wrong")
@@ -97,7 +97,7 @@ async def test_a_wrong_password_says_the_same_for_every_name(
     assert "Invalid username or password" in page.text
 
 
-async def test_a_disabled_account_is_told_no_more_than_a_stranger(
+async def test_a_disabled_account_gets_the_generic_sign_in_error(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     await hub.hub.store.transact(users.disable, OPERATOR, "mara", hub.hub.now())
@@ -106,7 +106,7 @@ async def test_a_disabled_account_is_told_no_more_than_a_stranger(
     assert "Invalid username or password" in page.text
 
 
-async def test_disabling_ends_the_session_at_once(
+async def test_disabling_an_account_revokes_its_session(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     await browser.sign_in("mara", PASSWORD)
@@ -115,7 +115,7 @@ async def test_disabling_ends_the_session_at_once(
     assert (await browser.get("/dashboard")).location.startswith("/login")
 
 
-async def test_ten_failures_are_all_for_a_quarter_of_an_hour(
+async def test_ten_failed_sign_ins_cause_a_15_minute_lockout(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     for _ in range(10):
@@ -126,7 +126,7 @@ async def test_ten_failures_are_all_for_a_quarter_of_an_hour(
     assert (await browser.sign_in("mara", PASSWORD)).status == 303
 
 
-async def test_signing_in_in_between_does_not_give_new_guesses(
+async def test_another_users_sign_in_does_not_reset_the_failure_count(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     await hub.user("nils", password="another password")
@@ -137,7 +137,9 @@ async def test_signing_in_in_between_does_not_give_new_guesses(
     assert (await browser.sign_in("mara", "wrong")).status == 429
 
 
-async def test_passwords_by_basic_count_as_guesses_too(hub: TestHub, mara: Person) -> None:
+async def test_basic_authentication_failures_count_toward_the_lockout(
+    hub: TestHub, mara: Person
+) -> None:
     for _ in range(10):
         assert (await hub.basic("mara", "wrong").get("/api/users/me")).status == 401
     assert (await hub.basic("mara", PASSWORD).get("/api/users/me")).status == 429
@@ -162,7 +164,7 @@ async def test_passwords_by_basic_count_as_guesses_too(hub: TestHub, mara: Perso
         "/" + "x" * 3000,
     ],
 )
-async def test_signing_in_leads_nowhere_else(
+async def test_sign_in_ignores_an_external_return_url(
     browser: Browser, mara: Person, elsewhere: str
 ) -> None:
     page = await browser.open("/login")
@@ -176,9 +178,7 @@ async def test_signing_in_leads_nowhere_else(
     assert "a" not in browser.cookies
 
 
-async def test_a_page_that_needs_a_person_leads_back_to_itself(
-    browser: Browser, mara: Person
-) -> None:
+async def test_sign_in_returns_to_the_requested_page(browser: Browser, mara: Person) -> None:
     page = await browser.get("/oauth/device?user_code=BCDF2345&x=%26")
     assert page.location == "/login?return=/oauth/device%3Fuser_code%3DBCDF2345%26x%3D%2526"
     signed = await browser.submit(
@@ -190,7 +190,7 @@ async def test_a_page_that_needs_a_person_leads_back_to_itself(
 # Forms of others
 
 
-async def test_a_form_without_its_proof_is_refused(browser: Browser, mara: Person) -> None:
+async def test_a_form_without_a_valid_csrf_token_is_403(browser: Browser, mara: Person) -> None:
     page = await browser.open("/login")
     for proof in ({}, {"csrf": ""}, {"csrf": "0" * 64}, {"csrf": "é"}):
         answer = await browser.post("/login", {"username": "mara", "password": PASSWORD} | proof)
@@ -198,7 +198,7 @@ async def test_a_form_without_its_proof_is_refused(browser: Browser, mara: Perso
     assert page.form("/login").fields["csrf"]
 
 
-async def test_the_proof_of_one_browser_is_none_in_another(
+async def test_the_csrf_token_of_another_browser_is_rejected(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     own = (await browser.open("/login")).form("/login").fields["csrf"]
@@ -208,14 +208,14 @@ async def test_the_proof_of_one_browser_is_none_in_another(
     assert answer.status == 403
 
 
-async def test_a_browser_without_any_cookie_can_send_no_form(hub: TestHub, mara: Person) -> None:
+async def test_a_form_without_a_cookie_is_403(hub: TestHub, mara: Person) -> None:
     answer = await Browser(hub).post(
         "/login", {"csrf": "", "username": "mara", "password": PASSWORD}
     )
     assert answer.status == 403
 
 
-async def test_the_proof_of_a_stranger_is_void_once_signed_in(
+async def test_signing_in_invalidates_the_anonymous_csrf_token(
     browser: Browser, mara: Person
 ) -> None:
     before = (await browser.open("/login")).form("/login").fields["csrf"]
@@ -249,7 +249,7 @@ async def test_a_session_ends_after_thirty_days(
 # The second factor
 
 
-async def test_with_a_second_factor_the_password_is_half_the_way(
+async def test_two_factor_sign_in_requires_a_code_after_the_password(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     secret = await second_factor(hub, "mara")
@@ -264,7 +264,9 @@ async def test_with_a_second_factor_the_password_is_half_the_way(
     assert again.status == 403
 
 
-async def test_a_code_signs_in_once(hub: TestHub, browser: Browser, mara: Person) -> None:
+async def test_a_two_factor_code_cannot_be_reused(
+    hub: TestHub, browser: Browser, mara: Person
+) -> None:
     secret = await second_factor(hub, "mara")
     first, second = code(hub, secret), code(hub, secret, 1)
     got = []
@@ -275,7 +277,7 @@ async def test_a_code_signs_in_once(hub: TestHub, browser: Browser, mara: Person
     assert got == [303, 401, 303, 401]
 
 
-async def test_the_half_way_ticket_works_once_and_for_ten_minutes(
+async def test_a_two_factor_ticket_works_once_and_expires_in_ten_minutes(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     secret = await second_factor(hub, "mara")
@@ -292,7 +294,9 @@ async def test_the_half_way_ticket_works_once_and_for_ten_minutes(
     assert (await other.submit(late, "/login/code", code=code(hub, secret))).status == 404
 
 
-async def test_codes_cannot_be_guessed(hub: TestHub, browser: Browser, mara: Person) -> None:
+async def test_two_factor_guesses_are_rate_limited(
+    hub: TestHub, browser: Browser, mara: Person
+) -> None:
     secret = await second_factor(hub, "mara")
     half = await browser.sign_in("mara", PASSWORD)
     for _ in range(5):
@@ -303,7 +307,7 @@ async def test_codes_cannot_be_guessed(hub: TestHub, browser: Browser, mara: Per
 # Confirming
 
 
-async def test_what_matters_asks_for_the_password_again_after_an_hour(
+async def test_sensitive_pages_require_reauthentication_after_an_hour(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     await browser.sign_in("mara", PASSWORD)
@@ -321,7 +325,7 @@ async def test_what_matters_asks_for_the_password_again_after_an_hour(
 # What an attacker could measure
 
 
-async def test_a_name_that_nobody_has_costs_as_much_as_a_wrong_password(
+async def test_an_unknown_user_costs_the_same_password_check(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await hub.user("nils")  # who has no password

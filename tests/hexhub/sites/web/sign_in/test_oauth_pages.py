@@ -1,4 +1,4 @@
-"""Letting clients in by a browser: device codes, web applications, and what would abuse them."""
+"""OAuth consent pages for the device and authorization code flows."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ async def _consent(browser: Browser, asked: dict[str, str]) -> Page:
     return await browser.get(found.location)
 
 
-async def test_a_client_is_let_in_as_a_person_does_it(hub: TestHub, browser: Browser) -> None:
+async def test_approving_a_device_issues_its_tokens(hub: TestHub, browser: Browser) -> None:
     await second_factor(hub, "mara")
     asked = await device(hub)
     page = await _consent(browser, asked)
@@ -61,9 +61,7 @@ async def test_a_client_is_let_in_as_a_person_does_it(hub: TestHub, browser: Bro
     assert (await bearer(hub, "mara", tokens).get("/api/users/me")).status == 200
 
 
-async def test_the_code_may_be_typed_with_a_dash_in_small_letters(
-    hub: TestHub, browser: Browser
-) -> None:
+async def test_a_user_code_accepts_lowercase_and_a_dash(hub: TestHub, browser: Browser) -> None:
     asked = await device(hub)
     code = asked["user_code"].lower()
     page = await browser.send(
@@ -97,7 +95,7 @@ async def test_at_least_one_scope_must_be_chosen(hub: TestHub, browser: Browser)
     assert (await poll(hub, asked["device_code"])).value["error"] == "authorization_pending"
 
 
-async def test_scopes_that_were_not_asked_for_are_not_given(hub: TestHub, browser: Browser) -> None:
+async def test_unrequested_scopes_are_not_granted(hub: TestHub, browser: Browser) -> None:
     await second_factor(hub, "mara")
     asked = await device(hub, "api:read")
     page = await _consent(browser, asked)
@@ -112,7 +110,9 @@ async def test_scopes_that_were_not_asked_for_are_not_given(hub: TestHub, browse
 
 
 @pytest.mark.parametrize("decision", ["deny", "", "APPROVE"])
-async def test_anything_but_a_yes_is_a_no(hub: TestHub, browser: Browser, decision: str) -> None:
+async def test_any_decision_but_approve_denies_the_device(
+    hub: TestHub, browser: Browser, decision: str
+) -> None:
     asked = await device(hub)
     page = await _consent(browser, asked)
     done = await browser.submit(page, "/oauth/device/authorize", decision=decision)
@@ -120,7 +120,9 @@ async def test_anything_but_a_yes_is_a_no(hub: TestHub, browser: Browser, decisi
     assert (await poll(hub, asked["device_code"])).status == 403
 
 
-async def test_looking_at_a_code_lets_nobody_in(hub: TestHub, browser: Browser) -> None:
+async def test_viewing_the_consent_page_does_not_authorize_a_device(
+    hub: TestHub, browser: Browser
+) -> None:
     asked = await device(hub)
     await browser.get(f"/oauth/device/authorize?user_code={asked['user_code']}")
     assert (await poll(hub, asked["device_code"])).value["error"] == "authorization_pending"
@@ -130,7 +132,7 @@ async def test_looking_at_a_code_lets_nobody_in(hub: TestHub, browser: Browser) 
     assert answer.status == 403
 
 
-async def test_ten_wrong_codes_are_all_for_a_quarter_of_an_hour(
+async def test_ten_wrong_user_codes_cause_a_15_minute_lockout(
     hub: TestHub, browser: Browser
 ) -> None:
     asked = await device(hub)
@@ -147,7 +149,7 @@ async def test_ten_wrong_codes_are_all_for_a_quarter_of_an_hour(
     assert answer.status == 422
 
 
-async def test_a_used_or_late_code_is_unknown(hub: TestHub, browser: Browser) -> None:
+async def test_a_used_or_expired_user_code_is_rejected(hub: TestHub, browser: Browser) -> None:
     asked, late = await device(hub), await device(hub)
     page = await _consent(browser, asked)
     await browser.submit(page, "/oauth/device/authorize", decision="approve")
@@ -158,7 +160,7 @@ async def test_a_used_or_late_code_is_unknown(hub: TestHub, browser: Browser) ->
     assert answer.status == 422
 
 
-async def test_what_a_client_calls_itself_is_text(hub: TestHub, browser: Browser) -> None:
+async def test_the_device_name_is_escaped(hub: TestHub, browser: Browser) -> None:
     answer = await hub.nobody.post(
         "/api/oauth/device_authorization",
         {
@@ -206,7 +208,9 @@ def _address(**fields: str) -> str:
 
 
 @pytest.mark.usefixtures("application")
-async def test_an_application_gets_a_code_and_for_it_tokens(hub: TestHub, browser: Browser) -> None:
+async def test_an_authorization_code_is_exchanged_for_tokens(
+    hub: TestHub, browser: Browser
+) -> None:
     page = await browser.get(_address())
     assert "Build server" in page.text
     policy = page.answer.headers["Content-Security-Policy"]
@@ -232,7 +236,7 @@ async def test_an_application_gets_a_code_and_for_it_tokens(hub: TestHub, browse
 
 
 @pytest.mark.usefixtures("application")
-async def test_a_refusal_goes_back_too(browser: Browser) -> None:
+async def test_denied_consent_redirects_with_access_denied(browser: Browser) -> None:
     page = await browser.get(_address())
     done = await browser.submit(page, "/oauth/authorize", decision="deny")
     assert parse_qs(urlsplit(done.location).query) == {
@@ -264,7 +268,7 @@ async def test_a_refusal_goes_back_too(browser: Browser) -> None:
         "//app.example/back",
     ],
 )
-async def test_nothing_is_ever_sent_to_an_address_that_is_not_the_applications(
+async def test_an_unregistered_redirect_uri_is_never_followed(
     browser: Browser, redirect_uri: str
 ) -> None:
     page = await browser.get(_address(redirect_uri=redirect_uri))
@@ -273,7 +277,7 @@ async def test_nothing_is_ever_sent_to_an_address_that_is_not_the_applications(
 
 
 @pytest.mark.usefixtures("application")
-async def test_a_star_stands_for_one_label_of_the_host(browser: Browser) -> None:
+async def test_a_redirect_uri_wildcard_matches_one_host_label(browser: Browser) -> None:
     page = await browser.get(_address(redirect_uri="https://one.apps.example/back"))
     assert page.status == 200
 
@@ -299,7 +303,7 @@ async def test_an_unknown_application_gets_an_error_page(browser: Browser, clien
         {"scope": "repositories"},
     ],
 )
-async def test_other_faults_go_back_to_the_application(
+async def test_an_invalid_request_redirects_to_the_client_with_an_error(
     browser: Browser, fields: dict[str, str]
 ) -> None:
     page = await browser.get(_address(**fields))
@@ -308,7 +312,7 @@ async def test_other_faults_go_back_to_the_application(
 
 
 @pytest.mark.usefixtures("application")
-async def test_a_form_cannot_be_bent_to_another_address_or_scope(
+async def test_a_tampered_consent_form_cannot_change_redirect_uri_or_scope(
     hub: TestHub, browser: Browser
 ) -> None:
     page = await browser.get(_address())

@@ -31,7 +31,7 @@ def _first_run(hub: TestHub, **changed: str) -> dict[str, str]:
     return said | changed
 
 
-async def test_the_first_administrator_is_made_once(hub: TestHub) -> None:
+async def test_the_first_administrator_is_created_once(hub: TestHub) -> None:
     link = f"/first-run?token={hub.hub.first_run_token}"
     form = await hub.nobody.get(link)
     assert form.status == 200
@@ -60,7 +60,7 @@ async def test_the_first_administrator_is_made_once(hub: TestHub) -> None:
         ({"username": '"><script>alert(1)</script>'}, "Use lowercase letters"),
     ],
 )
-async def test_a_wrong_form_comes_back_with_what_is_wrong(
+async def test_the_first_run_form_shows_validation_errors(
     hub: TestHub, changed: dict[str, str], said: str
 ) -> None:
     answer = await _send(hub, "/first-run", **_first_run(hub, **changed))
@@ -73,24 +73,24 @@ async def test_a_wrong_form_comes_back_with_what_is_wrong(
 
 
 @pytest.mark.parametrize("token", ["", "wrong", "0" * 48, "ü", "x" * 5000])
-async def test_without_the_token_there_is_no_form(hub: TestHub, token: str) -> None:
+async def test_the_first_run_form_is_404_without_its_token(hub: TestHub, token: str) -> None:
     assert (await hub.nobody.get(f"/first-run?{urlencode({'token': token})}")).status == 404
     assert (await _send(hub, "/first-run", **_first_run(hub, token=token))).status == 404
     assert (await hub.nobody.get("/first-run")).status == 404
 
 
-async def test_the_link_is_void_once_there_is_an_administrator(hub: TestHub) -> None:
+async def test_the_first_run_link_is_invalid_once_an_administrator_exists(hub: TestHub) -> None:
     await hub.user("otto", admin=True)
     assert (await hub.nobody.get(f"/first-run?token={hub.hub.first_run_token}")).status == 404
     assert (await _send(hub, "/first-run", **_first_run(hub))).status == 404
 
 
-async def test_a_user_who_is_no_administrator_does_not_void_it(hub: TestHub) -> None:
+async def test_a_regular_user_does_not_invalidate_the_first_run_link(hub: TestHub) -> None:
     await hub.user("otto")
     assert (await hub.nobody.get(f"/first-run?token={hub.hub.first_run_token}")).status == 200
 
 
-async def test_the_link_is_good_for_a_day(hub: TestHub) -> None:
+async def test_the_first_run_link_expires_after_a_day(hub: TestHub) -> None:
     link = f"/first-run?token={hub.hub.first_run_token}"
     hub.clock.ahead += timedelta(hours=23, minutes=59)
     assert (await hub.nobody.get(link)).status == 200
@@ -129,7 +129,7 @@ async def test_a_password_is_set_by_its_link_once(hub: TestHub) -> None:
     assert (await _send(hub, "/password/new", key=key, password="another one")).status == 404
 
 
-async def test_a_later_link_voids_the_earlier_and_a_day_voids_both(hub: TestHub) -> None:
+async def test_a_password_link_expires_when_replaced_or_after_a_day(hub: TestHub) -> None:
     await hub.user("otto")
     first, second = await _link(hub, "otto"), await _link(hub, "otto")
     assert (await hub.nobody.get(f"/password/new?key={first}")).status == 404
@@ -146,7 +146,7 @@ async def test_a_disabled_account_loses_its_link(hub: TestHub) -> None:
     assert (await hub.nobody.get(f"/password/new?key={key}")).status == 404
 
 
-async def test_the_tables_do_not_hold_a_link_s_secret(hub: TestHub) -> None:
+async def test_link_secrets_are_not_stored_in_the_tables(hub: TestHub) -> None:
     await hub.user("otto")
     key = await _link(hub, "otto")
     files = [path for path in (hub.folder / "data").rglob("*") if path.is_file()]
@@ -154,7 +154,7 @@ async def test_the_tables_do_not_hold_a_link_s_secret(hub: TestHub) -> None:
     assert not any(key.encode() in path.read_bytes() for path in files)
 
 
-async def test_pages_let_nothing_in_and_tell_nobody_where_they_are(hub: TestHub) -> None:
+async def test_link_pages_have_strict_content_and_referrer_policies(hub: TestHub) -> None:
     link = f"/first-run?token={hub.hub.first_run_token}"
     for path in ("/", link, "/first-run?token=wrong"):
         answer = await hub.nobody.get(path)

@@ -1,4 +1,4 @@
-"""PASSWORD_SIGN_IN=false: people sign in at the provider, and passwords count nowhere."""
+"""With PASSWORD_SIGN_IN=false, users sign in through SSO and passwords are rejected."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def link_for(hub, name):
     return address.removeprefix(hub.hub.url)
 
 
-async def test_no_page_asks_for_a_password_and_none_takes_one(hub, acme, browser):
+async def test_sso_only_mode_disables_all_password_forms(hub, acme, browser):
     await hub.user("lena", password=PASSWORD)
     page = await browser.get("/login?return=/orgs")
     assert "Sign in with Acme" in page.text
@@ -73,7 +73,7 @@ async def test_no_page_asks_for_a_password_and_none_takes_one(hub, acme, browser
     assert (await browser.get("/dashboard/password")).status == 404
 
 
-async def test_the_api_takes_keys_by_basic_and_no_passwords(hub):
+async def test_basic_authentication_accepts_keys_but_not_passwords(hub):
     lena = await hub.user("lena", password=PASSWORD)
     refused = await hub.basic("lena", PASSWORD).get("/api/users/me")
     assert refused.status == 401
@@ -107,7 +107,7 @@ async def test_the_link_of_the_operator_signs_in_once(hub, browser):
     assert (await other.submit(half, "/login/code", code=code(hub, secret))).status == 303
 
 
-async def test_a_link_by_mail_proves_who_it_is_where_the_provider_cannot_ask(hub, acme, browser):
+async def test_an_emailed_link_reauthenticates_when_the_provider_cannot(hub, acme, browser):
     acme.asks_again = False
     acme.person |= {"email_verified": True}
     await visit(browser, acme)
@@ -142,7 +142,7 @@ async def test_an_account_without_a_password_can_be_deleted_by_its_owner(hub, ac
         assert not list(view.scan(User))
 
 
-async def test_nobody_unlinks_the_only_way_in(hub, acme, browser):
+async def test_a_user_cannot_unlink_their_only_sign_in_method(hub, acme, browser):
     await visit(browser, acme)
     page = await browser.get("/dashboard/sso")
     assert "/dashboard/sso/unlink" not in [form.action for form in page.forms()]

@@ -81,7 +81,7 @@ async def test_one_visitor_does_not_get_the_return_path_of_another(hub):
     assert "private_name" not in page.text
 
 
-async def test_the_second_factor_returns(hub):
+async def test_two_factor_sign_in_returns_to_the_requested_page(hub):
     browser, secret = Browser(hub), await grants.second_factor(hub, "mara")
     form = await sign_in_page(browser)
     form = await browser.submit(form, "/login", username="mara", password=PASSWORD)
@@ -93,7 +93,7 @@ async def test_the_second_factor_returns(hub):
 
 
 @pytest.mark.parametrize("name", ["nils", "mara"], ids=["new account", "taken username"])
-async def test_sso_returns(hub, sso, name):
+async def test_sso_sign_in_returns_to_the_requested_page(hub, sso, name):
     browser = Browser(hub)
     sso.person = {"sub": "2", "preferred_username": name, "email": "nils@acme.example"}
     away = await follow(browser, await sign_in_page(browser), "Sign in with Acme")
@@ -105,7 +105,7 @@ async def test_sso_returns(hub, sso, name):
     assert done.location == PRIVATE
 
 
-async def test_sign_up_returns(hub):
+async def test_sign_up_returns_to_the_requested_page(hub):
     browser = Browser(hub)
     form = await follow(browser, await sign_in_page(browser), "Create an account")
     assert links(form, "I already have an account") == [f"/login?return={quote(PRIVATE)}"]

@@ -1,4 +1,4 @@
-"""Making an account oneself, where that is allowed."""
+"""Self-service registration."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ async def open_hub(tmp_path: Path) -> AsyncIterator[TestHub]:
         yield running
 
 
-async def test_it_is_closed_unless_the_operator_opens_it(hub: TestHub) -> None:
+async def test_sign_up_is_closed_by_default(hub: TestHub) -> None:
     browser = Browser(hub)
     assert "Need an account? Contact an administrator" in (await browser.get("/login")).text
     assert (await browser.get("/signup")).status == 404
@@ -33,7 +33,7 @@ async def test_it_is_closed_unless_the_operator_opens_it(hub: TestHub) -> None:
     assert (await browser.post("/signup", fields)).status == 404
 
 
-async def test_whoever_makes_an_account_is_signed_in_and_gets_a_link(open_hub: TestHub) -> None:
+async def test_sign_up_signs_the_user_in_and_sends_a_verification_email(open_hub: TestHub) -> None:
     browser = Browser(open_hub)
     done = await browser.send(
         "/signup", "/signup", username="Mara", email="mara@example.org", password=PASSWORD
@@ -53,7 +53,7 @@ async def test_whoever_makes_an_account_is_signed_in_and_gets_a_link(open_hub: T
         {"username": "mara\r\nX: y", "email": "mara@example.org", "password": PASSWORD},
     ],
 )
-async def test_what_is_wrong_is_said_at_its_field(
+async def test_the_sign_up_form_shows_field_errors(
     open_hub: TestHub, fields: dict[str, str]
 ) -> None:
     page = await Browser(open_hub).send("/signup", "/signup", **fields)

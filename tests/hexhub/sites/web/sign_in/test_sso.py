@@ -1,4 +1,4 @@
-"""Signing in with the company's account, at a provider on loopback."""
+"""SSO sign-in with a loopback provider."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ async def test_the_pending_cookie_survives_the_redirect_from_another_site(browse
         assert {"HttpOnly", "SameSite=Lax"} <= set(cookie.split("; "))
 
 
-async def test_the_first_sign_in_makes_an_account_and_the_next_finds_it(hub, acme, browser):
+async def test_the_first_sign_in_creates_an_account_that_later_ones_reuse(hub, acme, browser):
     page = await browser.get("/login?return=/orgs")
     assert "Sign in with Acme" in page.text
     page = await visit(browser, acme, "/login/sso?return=/orgs")
@@ -96,13 +96,13 @@ async def test_a_node_with_a_rotated_secret_creates_no_account(hub, acme, browse
     assert rows(hub, User) == rows(hub, Identity) == []
 
 
-async def test_what_only_userinfo_tells_counts(hub, acme, browser):
+async def test_claims_are_read_from_userinfo(hub, acme, browser):
     acme.in_userinfo = ("preferred_username", "email")
     assert (await visit(browser, acme)).location == "/setup"
     assert [row.username for row in rows(hub, User)] == ["mara"]
 
 
-async def test_a_name_that_exists_is_linked_by_its_owner_alone(hub, acme, browser):
+async def test_only_its_owner_can_link_an_existing_account(hub, acme, browser):
     await hub.user("mara", password=PASSWORD, address="mara@acme.example")
     page = await visit(browser, acme, "/login/sso?return=/orgs")
     assert page.location == "/login/sso/account"
@@ -125,7 +125,7 @@ async def test_a_name_that_exists_is_linked_by_its_owner_alone(hub, acme, browse
     assert (await visit(Browser(hub), acme)).location == "/login/sso/account"
 
 
-async def test_who_has_another_name_here_chooses_one(hub, acme, browser):
+async def test_a_user_with_an_invalid_provider_username_chooses_another(hub, acme, browser):
     acme.person |= {"preferred_username": "Q"}
     assert (await visit(browser, acme)).location == "/login/sso/account"
     page = await browser.send("/login/sso/account", "/login/sso/account", username="x")
@@ -136,7 +136,7 @@ async def test_who_has_another_name_here_chooses_one(hub, acme, browser):
     assert [row.username for row in rows(hub, Identity)] == ["quinn"]
 
 
-async def test_a_second_factor_is_asked_for_too(hub, acme, browser):
+async def test_sso_sign_in_requires_an_enrolled_second_factor(hub, acme, browser):
     await visit(browser, acme)
     secret = await second_factor(hub, "mara")
     other = Browser(hub)
@@ -146,7 +146,7 @@ async def test_a_second_factor_is_asked_for_too(hub, acme, browser):
     assert (page.status, page.location) == (303, "/orgs")
 
 
-async def test_what_matters_asks_the_provider_again(hub, acme, browser):
+async def test_sensitive_pages_reauthenticate_at_the_provider(hub, acme, browser):
     await visit(browser, acme)
     assert (await browser.get("/dashboard/delete")).status == 200
     hub.clock.ahead += timedelta(hours=2)
@@ -168,7 +168,7 @@ async def test_what_matters_asks_the_provider_again(hub, acme, browser):
     assert (await browser.get("/dashboard/delete")).status == 200
 
 
-async def test_a_provider_that_never_says_when_leaves_the_second_factor(hub, acme, browser):
+async def test_a_second_factor_reauthenticates_when_auth_time_is_missing(hub, acme, browser):
     acme.asks_again = False
     await visit(browser, acme)
     assert (await browser.get("/dashboard/delete")).status == 303
@@ -203,7 +203,7 @@ async def test_an_account_is_linked_and_unlinked_from_its_own_page(hub, acme, br
     assert (await browser.get("/dashboard")).status == 303
 
 
-async def test_who_has_no_password_cannot_lock_themselves_out(hub, acme, browser):
+async def test_a_user_without_a_password_cannot_unlink_sso(hub, acme, browser):
     await visit(browser, acme)
     page = await browser.get("/dashboard/sso")
     assert "/dashboard/sso/unlink" not in [form.action for form in page.forms()]
@@ -213,7 +213,7 @@ async def test_who_has_no_password_cannot_lock_themselves_out(hub, acme, browser
     assert rows(hub, Identity)
 
 
-async def test_a_disabled_account_stays_so(hub, acme, browser):
+async def test_a_disabled_account_cannot_sign_in_through_sso(hub, acme, browser):
     await visit(browser, acme)
     await hub.disable("mara")
     page = await visit(browser, acme)
@@ -221,7 +221,7 @@ async def test_a_disabled_account_stays_so(hub, acme, browser):
     assert "account on this hub is disabled" in page.text
 
 
-async def test_an_answer_to_another_browser_counts_nothing(hub, acme, browser):
+async def test_a_callback_with_another_browsers_state_is_rejected(hub, acme, browser):
     page = await browser.get("/login/sso")
     address = back(hub, acme, page)
     page = await Browser(hub).get(address)
@@ -232,7 +232,7 @@ async def test_an_answer_to_another_browser_counts_nothing(hub, acme, browser):
     assert not rows(hub, User)
 
 
-async def test_a_code_counts_once(hub, acme, browser):
+async def test_an_authorization_code_cannot_be_replayed(hub, acme, browser):
     page = await browser.get("/login/sso")
     address, kept = back(hub, acme, page), dict(browser.cookies)
     assert (await browser.get(address)).status == 303
@@ -243,7 +243,7 @@ async def test_a_code_counts_once(hub, acme, browser):
     assert "already used" in page.text
 
 
-async def test_made_up_codes_are_refused_after_a_while_without_asking(hub, acme, browser):
+async def test_invalid_authorization_codes_are_rate_limited(hub, acme, browser):
     for status in (*[401] * 10, 429):
         page = await browser.get("/login/sso")
         state = acme.visit(page.location).partition("state=")[2].partition("&")[0]
@@ -251,7 +251,7 @@ async def test_made_up_codes_are_refused_after_a_while_without_asking(hub, acme,
         assert page.status == status
 
 
-async def test_hostile_answers_are_no_fault(hub, acme, browser):
+async def test_malformed_callbacks_cause_no_server_error(hub, acme, browser):
     for query in ("", "?state=%00", "?state=%ED%A0%80&code=x", "?error=%0a<b>", "?state=&state="):
         await browser.get("/login/sso")
         assert (await browser.get(f"/login/sso/callback{query}")).status in (400, 404)
@@ -283,7 +283,7 @@ def forged(alg):
         ({"sub": ["1"]}, "no valid subject"),
     ],
 )
-async def test_a_token_that_is_wrong_lets_nobody_in(hub, acme, browser, override, said):
+async def test_an_id_token_with_invalid_claims_is_rejected(hub, acme, browser, override, said):
     acme.override = override
     page = await visit(browser, acme)
     assert page.status == 401
@@ -292,7 +292,7 @@ async def test_a_token_that_is_wrong_lets_nobody_in(hub, acme, browser, override
     assert not rows(hub, User)
 
 
-async def test_a_token_of_another_key_or_of_none_lets_nobody_in(hub, acme, browser):
+async def test_a_forged_or_unsigned_id_token_is_rejected(hub, acme, browser):
     acme.token = forged("RS256")(acme)
     assert "not signed by a key of this issuer" in (await visit(browser, acme)).text
     acme.token = "eyJhbGciOiJub25lIn0.eyJzdWIiOiIxIn0."
@@ -300,7 +300,7 @@ async def test_a_token_of_another_key_or_of_none_lets_nobody_in(hub, acme, brows
     assert not rows(hub, User)
 
 
-async def test_troubles_are_said_in_a_sentence_and_logged_without_secrets(hub, acme, browser):
+async def test_provider_errors_are_explained_and_logged_without_secrets(hub, acme, browser):
     with structlog.testing.capture_logs() as lines:
         acme.secret = "rotated"
         page = await visit(browser, acme)
@@ -319,7 +319,7 @@ async def test_troubles_are_said_in_a_sentence_and_logged_without_secrets(hub, a
     assert "mara" not in str(lines)
 
 
-async def test_clocks_that_differ_are_named(hub, acme, browser):
+async def test_clock_skew_against_the_provider_is_reported(hub, acme, browser):
     """The provider's answers tell its time: here that of this machine, which the hub has left behind."""
     acme.now = lambda: hub.clock.now() - hub.clock.ahead
     for minutes, sides in ((10, "behind"), (-10, "ahead of")):
@@ -334,14 +334,14 @@ async def test_clocks_that_differ_are_named(hub, acme, browser):
         ), lines
 
 
-async def test_passwords_go_on_while_the_provider_is_away(hub, acme, browser):
+async def test_password_sign_in_works_during_a_provider_outage(hub, acme, browser):
     acme.away = True
     await hub.user("lena", password=PASSWORD)
     assert (await browser.get("/login/sso")).status == 503
     assert (await browser.sign_in("lena", PASSWORD)).status == 303
 
 
-async def test_a_device_is_let_in_by_the_provider(hub, acme, browser):
+async def test_sso_sign_in_returns_to_device_authorization(hub, acme, browser):
     """What `mix hex.user auth` opens."""
     page = await browser.get("/oauth/device?user_code=ABCD-EFGH")
     assert page.status == 303
@@ -350,13 +350,13 @@ async def test_a_device_is_let_in_by_the_provider(hub, acme, browser):
     assert page.location.startswith("/oauth/device?user_code=")
 
 
-async def test_a_deleted_account_takes_its_link_along(hub, acme, browser):
+async def test_deleting_an_account_deletes_its_sso_identity(hub, acme, browser):
     await visit(browser, acme)
     await hub.hub.store.revoke(accounts.delete, OPERATOR, "mara", hub.hub.now())
     assert not rows(hub, Identity)
 
 
-async def test_without_a_provider_nothing_is_there(tmp_path):
+async def test_sso_routes_are_404_without_a_provider(tmp_path):
     async with hubs.running(tmp_path) as hub:
         browser = Browser(hub)
         assert "Sign in with" not in (await browser.get("/login")).text

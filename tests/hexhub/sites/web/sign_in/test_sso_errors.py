@@ -1,4 +1,4 @@
-"""What a person reads when a sign-in at the provider fails, and what the administrator does."""
+"""SSO error messages for users and administrators."""
 
 from __future__ import annotations
 
@@ -94,7 +94,9 @@ async def linked_elsewhere(hub, acme):
         (linked_elsewhere, 409, "is linked to mara.", "hexhub user unlink"),
     ],
 )
-async def test_each_is_a_sentence_and_a_line(hub, acme, meet, status, said, cause):
+async def test_each_sso_failure_is_explained_to_the_user_and_the_administrator(
+    hub, acme, meet, status, said, cause
+):
     page = await meet(hub, acme)
     assert page.status == status
     assert said in page.text

@@ -1,4 +1,4 @@
-"""What groups at the provider give here: at each sign-in and each time that it is asked again."""
+"""Synchronization of SSO group roles at sign-in and at each recheck."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def failures(hub):
         return hub.hub.auth.sso.failures.latest(view, hub.hub.now())
 
 
-async def test_a_sign_in_sets_again_what_groups_give(hub, acme):
+async def test_each_sign_in_synchronizes_group_roles(hub, acme):
     assert (await sign_in(hub, acme)).status == 303
     assert role(hub) == "write"
     acme.person["groups"] = ["everybody"]
@@ -81,7 +81,7 @@ async def test_a_sign_in_sets_again_what_groups_give(hub, acme):
 
 
 @pytest.mark.parametrize("elsewhere", [False, True])
-async def test_so_does_each_time_that_the_provider_is_asked(hub, acme, elsewhere):
+async def test_each_recheck_synchronizes_group_roles(hub, acme, elsewhere):
     """The new id_token has them, or the userinfo endpoint alone."""
     await sign_in(hub, acme)
     key = await hub.key("mara", "repository:acme")
@@ -97,13 +97,13 @@ async def test_so_does_each_time_that_the_provider_is_asked(hub, acme, elsewhere
     assert (await key.get("/repos/acme/names")).status == 200
 
 
-async def test_groups_that_only_userinfo_tells_count(hub, acme):
+async def test_groups_are_read_from_userinfo(hub, acme):
     acme.in_userinfo = ("groups",)
     await sign_in(hub, acme)
     assert role(hub) == "write"
 
 
-async def test_a_missing_claim_changes_nothing_and_is_named(hub, acme):
+async def test_a_missing_groups_claim_is_reported_and_changes_no_role(hub, acme):
     await sign_in(hub, acme)
     del acme.person["groups"]
     await sign_in(hub, acme)
@@ -117,7 +117,7 @@ async def test_a_missing_claim_changes_nothing_and_is_named(hub, acme):
     assert "too many groups" in failures(hub)[0].cause
 
 
-async def test_a_missing_claim_is_no_failure_where_scim_tells_the_groups(hub, acme):
+async def test_a_missing_groups_claim_is_not_a_failure_with_scim_groups(hub, acme):
     del acme.person["groups"]
     await sign_in(hub, acme)
     await sso_group_roles.apply(hub.hub.store, "mara", ["developers"], SCIM, hub.hub.now())
@@ -128,7 +128,7 @@ async def test_a_missing_claim_is_no_failure_where_scim_tells_the_groups(hub, ac
 
 
 @pytest.mark.parametrize("hub", [{"hexhub_oidc_missing_groups": "none"}], indirect=True)
-async def test_a_provider_may_leave_the_claim_out_for_who_is_in_no_group(hub, acme):
+async def test_a_missing_claim_can_be_configured_to_mean_no_groups(hub, acme):
     await sign_in(hub, acme)
     assert role(hub) == "write"
     del acme.person["groups"]
@@ -141,7 +141,7 @@ async def test_a_provider_may_leave_the_claim_out_for_who_is_in_no_group(hub, ac
 
 
 @pytest.mark.parametrize("hub", [{"hexhub_oidc_missing_groups": "none"}], indirect=True)
-async def test_a_provider_that_says_nothing_when_asked_again_ends_nothing(hub, acme):
+async def test_a_recheck_without_claims_retains_group_roles(hub, acme):
     acme.has_userinfo = acme.renews_id_token = False
     await sign_in(hub, acme)
     acme.person["groups"] = []
@@ -150,14 +150,14 @@ async def test_a_provider_that_says_nothing_when_asked_again_ends_nothing(hub, a
     assert "has no claim groups" in failures(hub)[0].cause
 
 
-async def test_many_groups_are_no_obstacle(hub, acme):
+async def test_a_user_with_1500_groups_receives_their_role(hub, acme):
     acme.person["groups"] = [f"{n:08}-1b2c-4d5e-8f90-a1b2c3d4e5f6" for n in range(1500)]
     acme.person["groups"].append("developers")
     await sign_in(hub, acme)
     assert role(hub) == "write"
 
 
-async def test_who_links_an_account_gets_what_the_groups_give(hub, acme):
+async def test_linking_grants_group_roles_and_unlinking_revokes_them(hub, acme):
     acme.person["groups"] = [*(f"group {n}" for n in range(500)), "developers"]
     await hub.user("mara", password=PASSWORD)
     browser = Browser(hub)
@@ -171,7 +171,7 @@ async def test_who_links_an_account_gets_what_the_groups_give(hub, acme):
     assert role(hub) is None
 
 
-async def test_a_full_organization_is_named(hub, acme):
+async def test_a_group_role_without_a_free_seat_is_reported(hub, acme):
     now = hub.hub.now()
     await hub.hub.store.transact(organizations.set_seats, OPERATOR, "acme", 1, now)
     await sign_in(hub, acme)
@@ -179,7 +179,7 @@ async def test_a_full_organization_is_named(hub, acme):
     assert "acme has no seat left" in failures(hub)[0].cause
 
 
-async def test_a_group_makes_administrators_of_the_hub(hub, acme):
+async def test_a_mapped_group_grants_the_hub_administrator_role(hub, acme):
     await given(hub, "everybody", HUB, "admin")
     await sign_in(hub, acme)
     with hub.hub.store.view() as view:
@@ -187,7 +187,7 @@ async def test_a_group_makes_administrators_of_the_hub(hub, acme):
 
 
 @pytest.mark.parametrize("hub", [{"hexhub_oidc_required_group": "everybody"}], indirect=True)
-async def test_nobody_gets_in_without_the_required_group(hub, acme):
+async def test_sign_in_is_refused_without_the_required_group(hub, acme):
     browser = Browser(hub)
     assert (await sign_in(hub, acme, browser)).status == 303
     key = await hub.key("mara", "api")
@@ -205,7 +205,7 @@ async def test_nobody_gets_in_without_the_required_group(hub, acme):
 
 
 @pytest.mark.parametrize("hub", [{"hexhub_oidc_required_group": "everybody"}], indirect=True)
-async def test_who_loses_the_required_group_loses_everything_within_the_hour(hub, acme):
+async def test_a_recheck_revokes_access_after_the_required_group_is_lost(hub, acme):
     browser = Browser(hub)
     await sign_in(hub, acme, browser)
     key = await hub.key("mara", "api")
@@ -227,7 +227,7 @@ async def test_who_loses_the_required_group_loses_everything_within_the_hour(hub
     assert (await browser.get("/dashboard")).status == 200
 
 
-async def test_who_never_was_in_the_required_group_has_time(hub, acme):
+async def test_a_new_required_group_has_a_grace_period(hub, acme):
     """The setting is new, or misspelt: then it is about everybody."""
     await sign_in(hub, acme)
     key = await hub.key("mara", "api")
@@ -241,7 +241,7 @@ async def test_who_never_was_in_the_required_group_has_time(hub, acme):
 
 
 @pytest.mark.parametrize("hub", [{"hexhub_oidc_required_group": "staff"}], indirect=True)
-async def test_the_required_group_may_come_by_scim(hub, acme):
+async def test_scim_can_supply_the_required_group(hub, acme):
     """As with Google, which sends no groups."""
     del acme.person["groups"]
     assert (await sign_in(hub, acme)).status == 403
@@ -258,7 +258,7 @@ async def test_the_required_group_may_come_by_scim(hub, acme):
         assert [row.lapsed_at for row in view.scan(Identity)] == [None]
 
 
-async def test_nothing_that_a_token_says_is_logged(hub, acme):
+async def test_token_claims_are_not_logged(hub, acme):
     acme.person["groups"] = 7
     with structlog.testing.capture_logs() as lines:
         await sign_in(hub, acme)
@@ -268,7 +268,7 @@ async def test_nothing_that_a_token_says_is_logged(hub, acme):
     assert "mara" not in str(lines)
 
 
-async def test_failures_are_known_to_every_node(hub, acme):
+async def test_sso_failures_are_stored_counted_and_expired(hub, acme):
     del acme.person["groups"]
     await sign_in(hub, acme)
     before = failures(hub)
@@ -280,7 +280,7 @@ async def test_failures_are_known_to_every_node(hub, acme):
     assert failures(hub) == []
 
 
-async def test_a_token_renewed_for_somebody_else_gives_nothing(hub, acme):
+async def test_a_refreshed_token_for_another_subject_is_ignored(hub, acme):
     await sign_in(hub, acme)
     acme.person = acme.person | {"sub": "2", "groups": []}
     acme.owners.clear()
@@ -291,7 +291,7 @@ async def test_a_token_renewed_for_somebody_else_gives_nothing(hub, acme):
         assert [row.lapsed_at for row in view.scan(Identity)] == [None]
 
 
-async def test_a_membership_by_a_group_says_so_and_is_not_for_hands(hub, acme):
+async def test_a_group_membership_is_labeled_and_cannot_be_edited(hub, acme):
     await sign_in(hub, acme)
     await hub.user("lead", password=PASSWORD)
     now = hub.hub.now()

@@ -1,4 +1,4 @@
-"""Back-channel logout: what the provider's logout tokens end, and which of them count."""
+"""Back-channel logout: token validation and session revocation."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ async def log_out(hub, text):
     return await hub.nobody.post("/login/sso/logout", data=body, headers=FORM)
 
 
-async def test_a_logout_ends_one_session_or_all_of_a_person_and_no_key(hub, acme):
+async def test_a_logout_revokes_one_or_all_sessions_but_no_keys(hub, acme):
     one, two = await sign_in(hub, acme, "A"), await sign_in(hub, acme, "B")
     nameless = await sign_in(hub, acme)
     mara = await hub.key("mara", "api")
@@ -69,7 +69,7 @@ async def test_a_logout_ends_one_session_or_all_of_a_person_and_no_key(hub, acme
     assert (await mara.get("/api/users/me")).status == 200
 
 
-async def test_strangers_and_other_sessions_end_nothing(hub, acme):
+async def test_a_logout_for_another_user_or_session_has_no_effect(hub, acme):
     browser = await sign_in(hub, acme, "A")
     assert (await log_out(hub, token(acme, sub="2"))).status == 200
     assert (await log_out(hub, token(acme, sid="B", jti="2"))).status == 200
@@ -93,7 +93,7 @@ async def test_strangers_and_other_sessions_end_nothing(hub, acme):
         ({"iss": "https://other.example"}, "from another issuer"),
     ],
 )
-async def test_a_wrong_token_ends_nothing(hub, acme, claims, said):
+async def test_an_invalid_logout_token_is_rejected(hub, acme, claims, said):
     browser = await sign_in(hub, acme)
     refused = await log_out(hub, token(acme, **claims))
     assert refused.status == 400
@@ -102,7 +102,7 @@ async def test_a_wrong_token_ends_nothing(hub, acme, claims, said):
     assert await is_in(browser)
 
 
-async def test_a_token_counts_once_and_by_the_key_of_the_provider_alone(hub, acme):
+async def test_forged_and_replayed_logout_tokens_are_rejected(hub, acme):
     browser = await sign_in(hub, acme)
     forged = acme.sign(
         CLIENT,
@@ -122,7 +122,7 @@ async def test_a_token_counts_once_and_by_the_key_of_the_provider_alone(hub, acm
     assert await is_in(browser)
 
 
-async def test_a_sign_in_with_a_second_factor_is_ended_too(hub, acme):
+async def test_a_logout_revokes_a_two_factor_session(hub, acme):
     await sign_in(hub, acme)
     secret = await second_factor(hub, "mara")
     acme.override = {"sid": "A"}
@@ -135,6 +135,6 @@ async def test_a_sign_in_with_a_second_factor_is_ended_too(hub, acme):
     assert not await is_in(browser)
 
 
-async def test_there_is_none_without_a_provider(tmp_path):
+async def test_back_channel_logout_is_404_without_a_provider(tmp_path):
     async with hubs.running(tmp_path) as hub:
         assert (await log_out(hub, "x")).status == 404

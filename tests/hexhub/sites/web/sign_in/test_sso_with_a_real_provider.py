@@ -62,7 +62,7 @@ async def ask_again(hub):
     await ask(hub.hub.now())
 
 
-async def test_a_person_signs_in_proves_it_again_and_leaves(hub, acme, visit):
+async def test_a_user_signs_in_reauthenticates_and_is_deprovisioned(hub, acme, visit):
     browser = visit.browser
     assert (await visit("/login/sso?return=/orgs")).location == "/orgs"
     with hub.hub.store.view() as view:
@@ -109,7 +109,7 @@ async def test_groups_follow_the_provider(hub, acme, visit):
     assert role() == "write"
 
 
-async def test_a_logout_there_is_one_here(hub, acme, visit, tmp_path):
+async def test_a_provider_logout_revokes_the_hub_session(hub, acme, visit, tmp_path):
     await visit("/login/sso")
     assert (await visit.browser.get("/dashboard")).status == 200
     async with visit.session.get(f"{acme.url}/session/end") as found:

@@ -1,4 +1,4 @@
-"""The account pages: profile, password, addresses, sessions, keys, the end of an account."""
+"""Account pages: profile, password, email addresses, sessions, keys and deletion."""
 
 from __future__ import annotations
 
@@ -59,13 +59,13 @@ PAGES = [
 
 
 @pytest.mark.parametrize("page", PAGES)
-async def test_every_page_asks_strangers_to_sign_in(hub: TestHub, page: str) -> None:
+async def test_dashboard_pages_redirect_anonymous_users_to_sign_in(hub: TestHub, page: str) -> None:
     answer = await Browser(hub).get(page)
     assert (answer.status, answer.location) == (303, f"/login?return={page}")
 
 
 @pytest.mark.parametrize("page", PAGES)
-async def test_every_page_has_a_form_with_its_proof(browser: Browser, page: str) -> None:
+async def test_every_dashboard_form_has_a_csrf_token(browser: Browser, page: str) -> None:
     answer = await browser.get(page)
     assert answer.status == 200
     forms = [form for form in answer.forms() if form.method == "post" and form.action != "/theme"]
@@ -83,7 +83,7 @@ UNGUARDED = {
 }
 
 
-async def test_every_form_is_refused_without_its_proof(hub: TestHub, browser: Browser) -> None:
+async def test_every_form_is_refused_without_a_csrf_token(hub: TestHub, browser: Browser) -> None:
     checked = 0
     for route in web.routes():
         if route.method == "GET" or route.pattern in UNGUARDED:
@@ -98,7 +98,7 @@ async def test_every_form_is_refused_without_its_proof(hub: TestHub, browser: Br
 # Profile
 
 
-async def test_the_profile_is_what_the_api_shows(browser: Browser, mara: Person) -> None:
+async def test_profile_changes_appear_in_the_api(browser: Browser, mara: Person) -> None:
     page = await browser.send(
         "/dashboard",
         "/dashboard/profile",
@@ -121,7 +121,7 @@ async def test_the_profile_is_what_the_api_shows(browser: Browser, mara: Person)
         {"handle__GitHub": "<script>"},
     ],
 )
-async def test_a_profile_that_would_inject_is_refused(
+async def test_unsafe_profile_values_are_rejected(
     browser: Browser, mara: Person, fields: dict[str, str]
 ) -> None:
     page = await browser.send("/dashboard", "/dashboard/profile", **fields)
@@ -165,7 +165,7 @@ async def test_a_new_password_ends_every_other_session(
 @pytest.mark.parametrize(
     ("current", "password"), [("wrong", "another password"), (PASSWORD, "short"), ("", "")]
 )
-async def test_a_password_changes_only_against_the_one_that_holds(
+async def test_a_password_change_needs_the_current_and_a_valid_new_password(
     hub: TestHub, browser: Browser, current: str, password: str
 ) -> None:
     page = await browser.send(
@@ -178,7 +178,7 @@ async def test_a_password_changes_only_against_the_one_that_holds(
 # Addresses
 
 
-async def test_without_mail_a_new_address_counts_at_once(
+async def test_without_smtp_a_new_email_address_is_usable_immediately(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     await browser.send("/dashboard/emails", "/dashboard/emails", email="Mara@Work.example")
@@ -208,7 +208,9 @@ async def test_without_mail_a_new_address_counts_at_once(
         "x" * 250 + "@b.cd",
     ],
 )
-async def test_an_address_is_refused(hub: TestHub, browser: Browser, address: str) -> None:
+async def test_an_invalid_or_taken_email_address_is_rejected(
+    hub: TestHub, browser: Browser, address: str
+) -> None:
     await hub.user("nils")
     page = await browser.send("/dashboard/emails", "/dashboard/emails", email=address)
     assert page.status == 422
@@ -235,7 +237,7 @@ def _link(hub: TestHub, template: str) -> str:
     return mail.values["link"].removeprefix(hub.hub.url)
 
 
-async def test_with_mail_a_new_address_has_to_be_verified(mailing: TestHub) -> None:
+async def test_with_smtp_a_new_email_address_requires_verification(mailing: TestHub) -> None:
     browser = Browser(mailing)
     await browser.sign_in("mara", PASSWORD)
     await browser.send("/dashboard/emails", "/dashboard/emails", email="mara@work.example")
@@ -253,7 +255,7 @@ async def test_with_mail_a_new_address_has_to_be_verified(mailing: TestHub) -> N
     assert (await stranger.get(link)).status == 404
 
 
-async def test_a_link_that_was_sent_again_voids_the_first_and_ends_after_a_day(
+async def test_a_verification_link_expires_when_resent_or_after_a_day(
     mailing: TestHub,
 ) -> None:
     browser = Browser(mailing)
@@ -270,7 +272,7 @@ async def test_a_link_that_was_sent_again_voids_the_first_and_ends_after_a_day(
     assert (await browser.get(second)).status == 404
 
 
-async def test_somebody_who_registers_verifies_the_address_first(mailing: TestHub) -> None:
+async def test_a_registered_user_must_verify_their_email(mailing: TestHub) -> None:
     created = await mailing.nobody.post(
         "/api/users",
         {"username": "nils", "email": "nils@example.org", "password": PASSWORD},
@@ -284,7 +286,7 @@ async def test_somebody_who_registers_verifies_the_address_first(mailing: TestHu
     assert (await nils.get("/api/users/me")).status == 200
 
 
-async def test_mails_to_one_person_are_few(mailing: TestHub) -> None:
+async def test_verification_emails_are_rate_limited(mailing: TestHub) -> None:
     browser = Browser(mailing)
     await browser.sign_in("mara", PASSWORD)
     await browser.send("/dashboard/emails", "/dashboard/emails", email="mara@work.example")
@@ -315,7 +317,9 @@ async def test_a_forgotten_password_is_set_by_a_link(
     assert (await Browser(hub).sign_in("mara", "another password")).status == 303
 
 
-async def test_nobody_learns_whether_an_account_exists(hub: TestHub, mara: Person) -> None:
+async def test_password_reset_does_not_reveal_whether_an_account_exists(
+    hub: TestHub, mara: Person
+) -> None:
     answers = []
     for name in ("mara", "nobody", "a\0b", "", "x" * 5000, "no@where.example"):
         page = await Browser(hub).send("/password/reset", "/password/reset", username=name)
@@ -324,7 +328,7 @@ async def test_nobody_learns_whether_an_account_exists(hub: TestHub, mara: Perso
     assert len(mails(hub, "password_reset")) == 1
 
 
-async def test_the_api_resets_without_telling_more(hub: TestHub, mara: Person) -> None:
+async def test_the_reset_api_returns_204_for_any_username(hub: TestHub, mara: Person) -> None:
     for name in ("mara", "nobody", "mara%40example.org"):
         answer = await hub.nobody.post(f"/api/users/{name}/reset")
         assert (answer.status, answer.body) == (204, b"")
@@ -358,7 +362,7 @@ async def test_sessions_are_listed_and_ended_one_by_one(
     assert (await browser.get("/dashboard")).status == 200
 
 
-async def test_nobody_ends_the_session_of_another(hub: TestHub, browser: Browser) -> None:
+async def test_a_user_cannot_revoke_another_users_session(hub: TestHub, browser: Browser) -> None:
     await hub.user("nils", password=PASSWORD)
     other = Browser(hub)
     await other.sign_in("nils", PASSWORD)
@@ -382,7 +386,7 @@ async def test_browsers_and_clients_share_five_sessions(
 # Keys
 
 
-async def test_a_key_is_made_shown_once_and_revoked(hub: TestHub, browser: Browser) -> None:
+async def test_a_key_is_created_shown_once_and_revoked(hub: TestHub, browser: Browser) -> None:
     page = await browser.send(
         "/dashboard/keys", "/dashboard/keys", name="ci", api="write", repositories="on", days="30"
     )
@@ -429,7 +433,7 @@ async def test_a_key_needs_a_name_permissions_and_access(hub: TestHub, browser: 
 
 
 @pytest.mark.parametrize("admin", [True, False])
-async def test_only_administrators_make_keys_for_the_set_up(
+async def test_only_administrators_can_create_hub_configuration_keys(
     hub: TestHub, browser: Browser, admin: bool
 ) -> None:
     await hub.hub.store.transact(
@@ -473,7 +477,7 @@ async def test_tokens_of_keys_are_listed_and_ended_one_by_one(
     assert "Access tokens" not in (await browser.get("/dashboard/keys")).text
 
 
-async def test_nobody_ends_the_token_of_another_or_of_a_session(
+async def test_a_user_cannot_revoke_foreign_or_session_tokens_on_the_keys_page(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     nils = await hub.user("nils")
@@ -496,7 +500,7 @@ async def test_nobody_ends_the_token_of_another_or_of_a_session(
 # The end
 
 
-async def test_a_deleted_account_leaves_nothing_that_works(
+async def test_deleting_an_account_revokes_all_its_credentials(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     await hub.organization("forest", await hub.user("nils"), mara="write")
@@ -546,7 +550,7 @@ async def test_an_account_is_deleted_only_with_name_and_password(
     assert (await mara.get("/api/users/me")).status == 200
 
 
-async def test_who_alone_looks_after_something_cannot_go(
+async def test_a_sole_owner_or_last_administrator_cannot_delete_their_account(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
     assert (await mara.publish(package("acorn", "1.0.0"))).status == 201

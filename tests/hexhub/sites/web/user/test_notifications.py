@@ -1,4 +1,4 @@
-"""What people choose to be told of by mail, and the link in each mail that ends its kind."""
+"""Email notification preferences and unsubscribe links."""
 
 from __future__ import annotations
 
@@ -51,11 +51,11 @@ def muted(hub: TestHub, name: str = "mara") -> tuple[str, ...]:
         return users.find(view, name).muted
 
 
-def test_every_mail_that_can_be_switched_off_is_on_the_page() -> None:
+def test_the_notifications_page_lists_every_optional_email() -> None:
     assert MAILS.keys() == mail_queue.OPTIONAL
 
 
-async def test_one_page_has_all_choices(hub: TestHub) -> None:
+async def test_the_notifications_page_saves_muted_emails(hub: TestHub) -> None:
     await hub.user("mara", password=PASSWORD)
     browser = Browser(hub)
     await browser.sign_in("mara", PASSWORD)
@@ -73,7 +73,7 @@ async def test_one_page_has_all_choices(hub: TestHub) -> None:
     assert "mail:key_expiring" in again
 
 
-async def test_a_mail_program_unsubscribes_with_one_click(
+async def test_one_click_unsubscribe_mutes_a_notification(
     sending: TestHub, mailbox: Mailbox
 ) -> None:
     mara = await sending.user("mara")
@@ -106,7 +106,7 @@ async def test_a_mail_program_unsubscribes_with_one_click(
             assert (await sending.nobody.request(method, wrong)).status == 404
 
 
-async def test_mails_about_safety_have_no_such_link(sending: TestHub, mailbox: Mailbox) -> None:
+async def test_security_emails_have_no_unsubscribe_link(sending: TestHub, mailbox: Mailbox) -> None:
     mara = await sending.user("mara")
     await mara.post("/api/keys", {"name": "laptop"})
     await sending.hub.sender.send_due()
@@ -114,7 +114,7 @@ async def test_mails_about_safety_have_no_such_link(sending: TestHub, mailbox: M
     assert [each["List-Unsubscribe"] for each in mailbox.messages] == [None] * len(mailbox.messages)
 
 
-async def test_who_publishes_a_private_package_is_told_of_its_releases(hub: TestHub) -> None:
+async def test_publishers_of_a_private_package_are_notified_of_its_releases(hub: TestHub) -> None:
     mara, tomas = await hub.user("mara"), await hub.user("tomas")
     await hub.user("vera")
     await hub.organization("acme", mara, tomas="write", vera="write")
@@ -128,7 +128,7 @@ async def test_who_publishes_a_private_package_is_told_of_its_releases(hub: Test
     ]
 
 
-async def test_an_advisory_is_told_once_to_whose_release_it_affects(hub: TestHub) -> None:
+async def test_an_advisory_notifies_the_affected_owners_once(hub: TestHub) -> None:
     mara, vera = await hub.user("mara"), await hub.user("vera")
     for version in ("1.0.0", "1.1.0", "1.2.0"):
         await mara.publish(package("acorn", version))

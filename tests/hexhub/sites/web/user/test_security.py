@@ -51,7 +51,9 @@ async def _set_up(hub: TestHub, browser: Browser) -> tuple[str, list[str]]:
     return secret, _recovery(done)
 
 
-async def test_it_is_set_up_by_scanning_and_typing_a_code(hub: TestHub, browser: Browser) -> None:
+async def test_two_factor_enrollment_uses_a_qr_code_and_a_confirmation(
+    hub: TestHub, browser: Browser
+) -> None:
     begun = await browser.send("/dashboard/security", "/dashboard/security/begin")
     page = await browser.get(begun.location)
     assert "<svg" in page.text
@@ -99,7 +101,7 @@ async def test_new_recovery_codes_void_the_former(hub: TestHub, browser: Browser
         assert (await other.submit(half, "/login/code", code=typed)).status == status
 
 
-async def test_it_is_switched_off_against_a_code(hub: TestHub, browser: Browser) -> None:
+async def test_disabling_two_factor_requires_a_valid_code(hub: TestHub, browser: Browser) -> None:
     secret = await second_factor(hub, "mara")
     wrong = await browser.send("/dashboard/security", "/dashboard/security/off", code="000000")
     assert wrong.status == 422
@@ -110,7 +112,7 @@ async def test_it_is_switched_off_against_a_code(hub: TestHub, browser: Browser)
     assert (await Browser(hub).sign_in("mara", PASSWORD)).status == 303
 
 
-async def test_a_factor_that_is_on_is_not_set_up_anew(hub: TestHub, browser: Browser) -> None:
+async def test_an_enabled_second_factor_cannot_be_replaced(hub: TestHub, browser: Browser) -> None:
     """Whoever borrows the browser must not be able to swap the secret."""
     page = await browser.get("/dashboard/security")
     await second_factor(hub, "mara")
@@ -120,7 +122,7 @@ async def test_a_factor_that_is_on_is_not_set_up_anew(hub: TestHub, browser: Bro
     assert (await browser.get("/dashboard/security")).text.count("<strong>enabled</strong>") == 1
 
 
-def test_the_address_in_the_code_is_one_that_authenticators_know() -> None:
+def test_the_provisioning_uri_is_a_valid_totp_uri() -> None:
 
     secret = pyotp.random_base32()
     address = one_time_password.provisioning_uri(secret, "mara", "HexHub localhost")
@@ -173,7 +175,7 @@ async def test_enrollment_returns_only_to_this_hub(hub, browser):
     assert page.form("/dashboard/security/begin").fields["return"] == "/dashboard/security"
 
 
-async def test_administrators_see_who_has_not_enrolled(hub, mara):
+async def test_administrators_can_list_users_without_two_factor(hub, mara):
     root = await hub.user("root", password=PASSWORD, admin=True, permissions=("admin",))
     await second_factor(hub, "mara")
     browser = Browser(hub)
