@@ -108,7 +108,7 @@ def test_a_job_is_lost_when_its_node_is_killed(start_site, monkeypatch):
     assert "was lost: node hub2" in site(f"job attach {job['id']}", 6)
 
 
-@releases.previous_and(releases.SIXTH)
+@releases.previous_and(releases.V0_5_0)
 def test_members_of_the_previous_release_receive_and_forward_commands(start_site, release):
     site = start_site(2, root=releases.check_out(release))
     new, old = site.cluster
@@ -124,7 +124,7 @@ def test_members_of_the_previous_release_receive_and_forward_commands(start_site
 
 
 @pytest.mark.parametrize(
-    "release", [releases.THIRD, pytest.param(releases.SECOND, marks=pytest.mark.long)]
+    "release", [releases.V0_2_0, pytest.param(releases.V0_1_0, marks=pytest.mark.long)]
 )
 def test_an_upgrade_keeps_existing_keys_and_grants_them_nothing(start_site, tmp_path, release):
     site = start_site(2, root=releases.check_out(release))

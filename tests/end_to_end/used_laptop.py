@@ -135,7 +135,7 @@ class World:
         values = (f"https://{host}", "acme", node.fingerprint(), node.public_key(), False)
         target = f"Target(*{values!r}, {self.key(host)!r})"
         code = f"from hexhub.snippets import Target, render; print(render({name!r}, {target}))"
-        folder = releases.check_out(releases.SIXTH)
+        folder = releases.check_out(releases.V0_5_0)
         text = subprocess.check_output([sys.executable, "-c", code], cwd=folder, text=True)
         return setup_page.without_installation(text)
 

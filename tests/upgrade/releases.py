@@ -11,20 +11,20 @@ from tests.programs import cannot
 from tests.support import nursery, run_directory
 from tests.support.node import ROOT
 
-FIRST = "786dbe0b16cca50f6c3f1719a7b7f1ea54e4a18f"
-SECOND = "f7dc888b0a8bf9e3565c932434600454bb37b7bb"
-THIRD = "ec30c8d1f03683240efe275e115a7cf692198e6e"
-FOURTH = "93f07a44085fbc9339dc9045cdc820dc7a84141a"
-FIFTH = "22149cbb46b9acc6cb73f05b714364f8c15905c1"
-SIXTH = "7631e019d3f1912e7e39aedad95d643156db9cf7"
+V0_1_0_INITIAL = "786dbe0b16cca50f6c3f1719a7b7f1ea54e4a18f"
+V0_1_0 = "f7dc888b0a8bf9e3565c932434600454bb37b7bb"
+V0_2_0 = "ec30c8d1f03683240efe275e115a7cf692198e6e"
+V0_3_0 = "93f07a44085fbc9339dc9045cdc820dc7a84141a"
+V0_4_0 = "22149cbb46b9acc6cb73f05b714364f8c15905c1"
+V0_5_0 = "7631e019d3f1912e7e39aedad95d643156db9cf7"
 V0_6_0 = "3aaaa392911de533aa530a988d170950d50c65d7"
 VERSIONS = {
-    FIRST: "0.1.0",
-    SECOND: "0.1.0",
-    THIRD: "0.2.0",
-    FOURTH: "0.3.0",
-    FIFTH: "0.4.0",
-    SIXTH: "0.5.0",
+    V0_1_0_INITIAL: "0.1.0",
+    V0_1_0: "0.1.0",
+    V0_2_0: "0.2.0",
+    V0_3_0: "0.3.0",
+    V0_4_0: "0.4.0",
+    V0_5_0: "0.5.0",
     V0_6_0: "0.6.0",
 }
 """The version that each release reports, oldest first."""
@@ -36,7 +36,7 @@ PREVIOUS_VERSION = VERSIONS[PREVIOUS]
 
 def label(commit):
     """A release's name in test IDs. `previous` lets .ci/gate.txt follow the newest one."""
-    return {FIRST: "first", PREVIOUS: "previous"}.get(commit, VERSIONS[commit])
+    return {V0_1_0_INITIAL: "first", PREVIOUS: "previous"}.get(commit, VERSIONS[commit])
 
 
 def previous_and(*older):

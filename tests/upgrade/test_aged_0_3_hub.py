@@ -40,7 +40,7 @@ def write_large_config(path):
 
 
 def test_counts_survive_and_stuck_work_resumes(tmp_path):
-    old = releases.check_out(releases.FOURTH)
+    old = releases.check_out(releases.V0_3_0)
     large, small = tmp_path / "large.json", tmp_path / "small.json"
     write_large_config(large)
     small.write_text('{"reserved_names": ["acme_*"]}')

@@ -82,7 +82,7 @@ def listed(node, key):
     return {f"{each['package']}-{each['version']}" for each in rows}
 
 
-@releases.previous_and(releases.FIFTH, releases.FOURTH, releases.SIXTH)
+@releases.previous_and(releases.V0_4_0, releases.V0_3_0, releases.V0_5_0)
 def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
     before = {path: path.read_bytes() for path in _files(tmp_path / "data")}
     assert (listed(node, "blocked_releases"), listed(node, "unchecked_releases")) == (
@@ -104,7 +104,7 @@ def test_the_preview_matches_the_upgraded_node(node, release, tmp_path):
     assert json.loads(dry_run(node, "--json"))["actions"] == []
 
 
-@releases.previous_and(releases.SIXTH)
+@releases.previous_and(releases.V0_5_0)
 def test_a_release_that_was_not_evaluated_is_reported(node, tmp_path, monkeypatch):
     [file] = tmp_path.rglob(hashlib.sha256(TARBALLS["relicensed-1.0.0-rc.1"]).hexdigest())
     file.unlink()
@@ -115,7 +115,7 @@ def test_a_release_that_was_not_evaluated_is_reported(node, tmp_path, monkeypatc
     assert "no rule blocks" not in dry_run(node)
 
 
-@releases.previous_and(releases.SIXTH)
+@releases.previous_and(releases.V0_5_0)
 def test_the_cache_of_a_disabled_mirror_is_not_reported_as_allowed(node):
     node.environment["UPSTREAM_ENABLED"] = "false"
     assert listed(node, "unchecked_releases") == TARBALLS.keys()

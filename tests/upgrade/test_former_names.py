@@ -25,7 +25,7 @@ def test_upgrade_withholds_deleted_names_and_lists_served_ones(tmp_path):
         (tmp_path / "upstream.pem").write_text(upstream.public_key())
         settings = mirroring(upstream.url, tmp_path / "upstream.pem")
         settings["DATA_DIR"] = str(tmp_path / "data")
-        old = start("old", settings, root=releases.check_out(releases.FOURTH))
+        old = start("old", settings, root=releases.check_out(releases.V0_3_0))
         for node in (old, upstream):
             node.create_user("mara")
         ours, theirs = (node.create_key("mara", "api") for node in (old, upstream))

@@ -9,7 +9,7 @@ from tests.upgrade import releases
 
 
 def test_import_into_an_old_hub_is_unverified_and_repaired_after_the_upgrade(tmp_path):
-    old = releases.check_out(releases.FOURTH)
+    old = releases.check_out(releases.V0_3_0)
     private, public, changed = Registry("acme"), Registry("hexpm"), Registry("acme")
     private.add(package("billing", requirements={"ledger": Requirement("~> 1.0")}))
     private.add(package("ledger"), retired="leaks")

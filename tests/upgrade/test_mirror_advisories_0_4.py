@@ -12,7 +12,7 @@ from tests.upgrade.test_mirror_commands_0_3 import hexhub
 
 
 def test_an_earlier_hub_imports_an_export_with_advisories(tmp_path):
-    code = releases.check_out(releases.FIFTH)
+    code = releases.check_out(releases.V0_4_0)
     with ExitStack() as stack:
 
         def start(name, settings, root=ROOT):

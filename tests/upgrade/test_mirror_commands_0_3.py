@@ -18,7 +18,7 @@ def hexhub(root, node, *arguments, **environment):
 
 
 def test_either_cli_exports_and_imports_with_either_hub(tmp_path):
-    code = releases.check_out(releases.FOURTH)
+    code = releases.check_out(releases.V0_3_0)
     with ExitStack() as stack:
 
         def start(name, settings, root=ROOT):

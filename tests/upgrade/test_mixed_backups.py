@@ -99,7 +99,7 @@ def assert_signed(node, pem, name="reviewed"):
         assert envelope.unseal(node.request("GET", path).body, key, size_max=1 << 20)
 
 
-@releases.previous_and(releases.SECOND, releases.THIRD, releases.SIXTH)
+@releases.previous_and(releases.V0_1_0, releases.V0_2_0, releases.V0_5_0)
 def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release):
     root, stalling = releases.check_out(release), package("stalls")
     with ExitStack() as stack:
@@ -135,7 +135,7 @@ def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release
             until(lambda: replica.request("GET", "/health/ready").status == 200, "a ready replica")
             return replica
 
-        has_s3_backups = not releases.is_before(release, releases.FOURTH)
+        has_s3_backups = not releases.is_before(release, releases.V0_3_0)
         initial = settings | s3 if has_s3_backups else settings
         cluster = members.start(tmp_path, 3, root=root, **initial)
         for each in cluster:

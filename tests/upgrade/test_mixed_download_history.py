@@ -9,7 +9,7 @@ from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade
 
 
-@releases.previous_and(releases.SIXTH)
+@releases.previous_and(releases.V0_5_0)
 def test_downloads_during_a_rolling_upgrade_are_listed_after_it(tmp_path, release):
     with ExitStack() as stack:
         members = start(
@@ -24,7 +24,7 @@ def test_downloads_during_a_rolling_upgrade_are_listed_after_it(tmp_path, releas
         new.must_publish(package("acorn"), key)
         assert new.request("GET", "/tarballs/acorn-1.0.0.tar", key=key).status == 200
         upgrade(second, members)
-        if release == releases.SIXTH:
+        if release == releases.V0_5_0:
             result = new.operator("GET", "/downloads")
             assert result["downloads"] == []
             assert "until every cluster member runs" in result["limits"][0]

@@ -23,7 +23,7 @@ def tables(node):
     return state_file(Path(node.environment["DATA_DIR"]) / "cluster")
 
 
-@releases.previous_and(releases.FOURTH, releases.SIXTH)
+@releases.previous_and(releases.V0_3_0, releases.V0_5_0)
 def test_check_roll_back_upgrade_and_rebuild(tmp_path, release):
     old = releases.check_out(release)
     members = start(tmp_path, 3, root=old, CLUSTER_EXPECT="3")
@@ -35,7 +35,7 @@ def test_check_roll_back_upgrade_and_rebuild(tmp_path, release):
             upgrade(node, members)
         for _ in range(3):  # this many refused connections would be reported
             code, report = check(one)
-            if releases.is_before(release, releases.FIFTH):
+            if releases.is_before(release, releases.V0_4_0):
                 assert (code, report["not_compared"]) == (6, {"hub3": "runs version 0.3.0"})
             else:
                 assert (code, report["not_compared"]) == (0, {})

@@ -17,7 +17,7 @@ def finding_kinds(node, name):
     return [reason["kind"] for each in report["findings"] for reason in each["reasons"]]
 
 
-@releases.previous_and(releases.FOURTH, releases.SIXTH)
+@releases.previous_and(releases.V0_3_0, releases.V0_5_0)
 def test_records_of_a_mixed_cluster_apply_on_the_last_upgraded_member(tmp_path, release):
     with ExitStack() as stack:
         (tmp_path / "upstream").mkdir()

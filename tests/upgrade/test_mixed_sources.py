@@ -8,7 +8,7 @@ from tests.support.origins import Origin
 from tests.upgrade import releases
 
 
-@releases.previous_and(releases.FIFTH, releases.SIXTH)
+@releases.previous_and(releases.V0_4_0, releases.V0_5_0)
 def test_an_older_member_caches_the_commit_and_is_reported_if_it_cannot_scan(tmp_path, release):
     with ExitStack() as stack:
         origin = stack.enter_context(Origin(tmp_path / "origin").serve())
@@ -26,7 +26,7 @@ def test_an_older_member_caches_the_commit_and_is_reported_if_it_cannot_scan(tmp
         output = node.command("--hub", node.url, "mirror", "add", "--lock", str(lock), "--json")
 
         rows = json.loads(output)["files"]
-        if releases.is_before(release, releases.SIXTH):
+        if releases.is_before(release, releases.V0_5_0):
             assert [each["status"] for each in rows] == ["fetched", "external"]
             assert "upgrade every member" in rows[1]["reason"]
         else:

@@ -20,7 +20,7 @@ def findings(node):
     ]
 
 
-@releases.previous_and(releases.FOURTH, releases.SIXTH)
+@releases.previous_and(releases.V0_3_0, releases.V0_5_0)
 def test_sharing_with_an_older_member_and_a_mistyped_prefix_are_reported(tmp_path, release):
     old = releases.check_out(release)
     with ExitStack() as stack:
@@ -38,7 +38,7 @@ def test_sharing_with_an_older_member_and_a_mistyped_prefix_are_reported(tmp_pat
 
         upgrade(correct, cluster)
         correct.must_publish(package("mixed"), key)
-        if releases.is_before(release, releases.FIFTH):
+        if releases.is_before(release, releases.V0_4_0):
             assert sharing(correct) == "unverified"
             assert any(
                 f"{older.name} runs a release before 0.4.0" in each for each in findings(correct)

@@ -12,7 +12,7 @@ from tests.upgrade.test_rolling_upgrade import upgrade
 SETTINGS = {"HEXHUB_README_PICTURES": "false"}
 
 
-@releases.previous_and(releases.FOURTH, releases.SIXTH)
+@releases.previous_and(releases.V0_3_0, releases.V0_5_0)
 def test_voters_change_under_an_older_leader(tmp_path, release):
     code = releases.check_out(release)
     with ExitStack() as stack:
@@ -30,7 +30,7 @@ def test_voters_change_under_an_older_leader(tmp_path, release):
         upgrade(new, members)
         new.command("cluster", "transfer", old.name)
         status = new.command("cluster", "status", "--wait")
-        assert ("unknown" in status) == releases.is_before(release, releases.FIFTH)
+        assert ("unknown" in status) == releases.is_before(release, releases.V0_4_0)
 
         dead.kill()
         waited = new.try_command("cluster", "status", "--wait", "--timeout", "0")

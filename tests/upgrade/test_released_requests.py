@@ -16,7 +16,7 @@ from tests.hexhub.packages import package
 from tests.support.node import ROOT, RunningNode
 from tests.upgrade import releases
 
-WITH_ADMIN_API = releases.ALL[releases.ALL.index(releases.FOURTH) :]
+WITH_ADMIN_API = releases.ALL[releases.ALL.index(releases.V0_3_0) :]
 WIDENED = {
     'POST /hooks org=""': "sent every organization's events to the URL",
     'POST /import/* repository=""': "imported private data into the public repository",

@@ -34,7 +34,7 @@ def wait_for_migration(members):
 
 
 def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):
-    old = releases.check_out(releases.SECOND)
+    old = releases.check_out(releases.V0_1_0)
     expires = (utc_now() + timedelta(days=7)).date()
     new_control = ("advisory", "accept", "acme", "CVE-2026-1", "--reason=x", f"--expires={expires}")
     members = start(tmp_path, 3, root=old)
@@ -124,7 +124,7 @@ def test_a_rolling_upgrade_fails_no_request(tmp_path, release):
 
 
 def test_approvals_are_refused_while_a_member_runs_the_first_release(tmp_path):
-    old = releases.check_out(releases.FIRST)
+    old = releases.check_out(releases.V0_1_0_INITIAL)
     approvals = ("package", "publishing", "hexpm/decimal", "--approvals", "1")
     members = start(tmp_path, 2, root=old, CLUSTER_EXPECT="2")
     try:

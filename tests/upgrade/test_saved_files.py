@@ -28,7 +28,7 @@ from tests.upgrade.write_saved_files import (
 )
 
 RELEASES = releases.ALL
-WITH_CONFIGURATION = [commit for commit in RELEASES if commit != releases.FIRST]
+WITH_CONFIGURATION = [commit for commit in RELEASES if commit != releases.V0_1_0_INITIAL]
 SINCE_0_4 = [commit for commit in RELEASES if commit not in BEFORE_0_4]
 OFFLINE = {"OFFLINE": "true", "REPOSITORY_VENDOR_KEY": "license key"}
 """The saved upstreams and sources have ports that other tests may use. hub.yaml names the key."""

@@ -17,7 +17,7 @@ MIGRATED = f"the data is at schema {schema.number}, and no migration is pending"
 RECORDED_VERSIONS = [
     version
     for commit, version in releases.VERSIONS.items()
-    if not releases.is_before(commit, releases.SIXTH)
+    if not releases.is_before(commit, releases.V0_5_0)
 ]
 """These releases record that they created a hub."""
 
@@ -44,7 +44,7 @@ def test_saved_data_is_migrated_and_every_action_is_checked(number, tmp_path):
 
 
 def test_a_rolling_upgrade_reports_the_migration_and_then_the_actions(tmp_path):
-    old = releases.check_out(releases.FOURTH)
+    old = releases.check_out(releases.V0_3_0)
     members = start(tmp_path, 2, root=old, CLUSTER_EXPECT="2", HEXHUB_README_PICTURES="false")
     try:
         members.wait_until_healthy()
@@ -71,7 +71,7 @@ def test_a_rolling_upgrade_reports_the_migration_and_then_the_actions(tmp_path):
         findings, actions = report(first)
         assert (findings["upgrade"]["level"], actions) == ("ok", [])
 
-        for release in (releases.FIFTH, releases.SIXTH, releases.PREVIOUS):
+        for release in (releases.V0_4_0, releases.V0_5_0, releases.PREVIOUS):
             first.root = releases.check_out(release)  # only the CLI
             assert "has a quorum" in first.command("cluster", "status")
             assert report(first)[0]["versions"]["level"] == "ok"

@@ -17,7 +17,7 @@ ROTATE = ("signing-key", "rotate", "--yes")
 
 @pytest.fixture(scope="module")
 def old_code():
-    return releases.check_out(releases.THIRD)
+    return releases.check_out(releases.V0_2_0)
 
 
 @pytest.fixture

@@ -39,7 +39,7 @@ CONFIGURATION = (
     "publisher only acme/core",
     "package publishing acme/core --approvals 1",
 )
-BEFORE_0_4 = (releases.FIRST, releases.SECOND, releases.THIRD, releases.FOURTH)
+BEFORE_0_4 = (releases.V0_1_0_INITIAL, releases.V0_1_0, releases.V0_2_0, releases.V0_3_0)
 TOOL = b"a precompiled tool"
 LIBRARY = b"defmodule Library do\nend\n"
 
@@ -179,7 +179,7 @@ def main(commit):
             (root / "passphrase").write_text(PASSPHRASE)
             passphrase = ("--passphrase-file", str(root / "passphrase"))
             node.command("backup", "create", str(saved / "backup.tar.gz"), *passphrase)
-        if commit != releases.FIRST:  # which has no attestations and no hub.yaml
+        if commit != releases.V0_1_0_INITIAL:  # which has no attestations and no hub.yaml
             attestation = publish_from_ci(node, node.create_key("mara", "api"))
             (saved / "attestation.json").write_bytes(attestation)
             for command in CONFIGURATION:
